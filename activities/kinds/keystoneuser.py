@@ -25,8 +25,8 @@ from activities.step.functions import implements
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_USER, SECRET
 from workflows.delivery import backup
 from workflows.keystoneuser import kind, manifests, reasons, schedule
-from workflows.keystoneuser.decide import Delays, UserOrder, decide, reserved
-from workflows.keystoneuser.scope import Scope, scope_of
+from workflows.keystoneuser.decide import FindDelay, UserOrder, check_not_reserved, decide
+from workflows.keystoneuser.scope import ProjectScope, project_scope
 from workflows.logins import clouds, passwords
 from workflows.logins.delivery import unpublished
 from workflows.reconcile.concurrency import side_by_side
@@ -34,8 +34,13 @@ from workflows.reconcile.decision import Decision
 from workflows.reconcile.verdict import Verdict, not_ready
 
 
-class _Login(NamedTuple):
-    """The values to deliver. `refused` is set if they do not log in to the project that the spec names."""
+class _SecretValues(NamedTuple):
+    """The content of the delivered Secret.
+
+    values      the login, which is also backed up in OpenBao
+    additional  the CA certificate and the keys of `spec.secret.formats`
+    refused     the False condition if the login does not work for the project that the spec names
+    """
 
     values: Values
     additional: Values
@@ -46,7 +51,7 @@ class _Login(NamedTuple):
 async def provision_user(ctx: StepContext) -> Decision:
     """Probes for the user, then creates it, and rotates its password when that is due."""
     order = UserOrder(ctx.inputs)
-    if refused := reserved(order):
+    if refused := check_not_reserved(order):
         return Decision(verdict=refused)
     if ctx.options.backup and (fault := await stores.store_fault(ctx, ctx.plane.namespace)):
         await stores.attend(ctx, ctx.plane.namespace)
@@ -56,23 +61,25 @@ async def provision_user(ctx: StepContext) -> Decision:
             projection.get(order.children.child(KORC_USER, "user"), order.children.child(KORC_USER, "user-probe")),
             projection.list(ctx.plane.namespace, (SECRET,), contents=True),
         )
-        if passwords.of_another_order(order.children, projection.seen):
+        if passwords.any_of_another_order(order.children, projection.seen):
             await projection.get(order.delivered)
-        wanted = order.lowest(projection.seen)
-        if order.due(projection.seen):
-            wanted += 1
+        lowest, is_due = order.wanted(projection.seen)
+        wanted = lowest + 1 if is_due else lowest
         await projection.get_missing(passwords.secret(order.children, wanted))
         await read_shared_user(ctx, projection)
-        return await projection.drive(partial(decide, order, await _delays(ctx, order, projection)))
+        return await projection.drive(partial(decide, order, await _read_delays(ctx, order, projection)))
 
 
 @implements(kind.DELIVER)
 async def deliver_password(ctx: StepContext) -> Decision:
-    login = await _login(ctx, UserOrder(ctx.inputs))
+    """Writes the login with the password that Keystone holds into the Secret in the order's namespace."""
+    login = await _secret_values(ctx, UserOrder(ctx.inputs))
     if isinstance(login, Verdict):
         return Decision(verdict=login)
     decision = await deliver(ctx, manifests.LAYOUT, login.values, login.additional)
-    return replace(decision, verdict=login.refused) if login.refused and decision.verdict.status else decision
+    if login.refused and decision.verdict.status:
+        return replace(decision, verdict=login.refused)
+    return decision
 
 
 @implements(kind.ROTATION)
@@ -80,14 +87,15 @@ async def request_password(ctx: StepContext, generation: int) -> None:
     await request_generation(ctx, KORC_USER, "user", generation + 1)
 
 
-async def _delays(ctx: StepContext, order: UserOrder, projection: Projection) -> Delays:
-    """Reads what a due rotation may have to wait for."""
-    if not order.due(projection.seen):
+async def _read_delays(ctx: StepContext, order: UserOrder, projection: Projection) -> FindDelay:
+    """Reads what a scheduled rotation may have to wait for, and returns the function that decides on it."""
+    if not order.wanted(projection.seen).is_due:
+        # Nothing is read. If the rotation falls due during this step, it cannot be checked, and so it waits.
         return lambda _user, _seen: schedule.Delay("the next reconciliation")
     ref = ctx.inputs.ref
     dependents = await references.referring(ctx, KEYSTONE_APPLICATION_CREDENTIAL, {"userRef": ref.name})
-    deleting = [each["metadata"]["name"] for each in dependents if each["metadata"].get("deletionTimestamp")]
-    login = await _login(ctx, order)
+    deleting = [raw["metadata"]["name"] for raw in dependents if raw["metadata"].get("deletionTimestamp")]
+    login = await _secret_values(ctx, order)
     if isinstance(login, Verdict):
         return partial(schedule.delay, ref.namespace, deleting, login, "")
     current = delivery_of(ctx, manifests.LAYOUT, login.values, login.additional)
@@ -95,20 +103,23 @@ async def _delays(ctx: StepContext, order: UserOrder, projection: Projection) ->
     return partial(schedule.delay, ref.namespace, deleting, current, await unwritable(ctx, current, projection.seen))
 
 
-async def _login(ctx: StepContext, order: UserOrder) -> _Login | Verdict:
-    """The values to deliver for the password that Keystone holds, or the reason why there are none."""
-    plane, ref = ctx.plane, ctx.inputs.ref
-    if refused := unpublished(plane, ref):
+async def _secret_values(ctx: StepContext, order: UserOrder) -> _SecretValues | Verdict:
+    """Builds the login with the password that Keystone holds. Returns the False condition if there is none."""
+    plane = ctx.plane
+    if refused := unpublished(plane, ctx.inputs.ref):
         return refused
     suffix = f"{passwords.STEM}{order.status.password_generation}"
     if not (password := await read_value(ctx, order.children, suffix, "password")):
         message = f"Secret {plane.namespace}/{order.children.name(suffix)} has no password to deliver."
         return not_ready(backup.DELIVERY_READY, reasons.WAITING, message)
-    block, scope = order.spec.secret, Scope()
+
+    block = order.spec.secret
+    scope = ProjectScope()
     if block is not None and block.project_ref is not None:
-        scope = scope_of(ctx.inputs, block.project_ref.name, await references.targets(ctx))
-    if scope.refused and not ctx.inputs.order.status.get("secretName"):
+        scope = project_scope(ctx.inputs, block.project_ref.name, await references.targets(ctx))
+    if scope.refused and not ctx.inputs.order.status.get("secretName"):  # only the first delivery waits
         return scope.refused
+
     consumer = await consumer_of(ctx, block, password, plane.namespace)
     values = clouds.password_login(consumer.cloud, order.name, plane.admin_domain, password, scope.project)
-    return _Login(values, consumer.additional(values), scope.refused)
+    return _SecretValues(values, consumer.additional(values), scope.refused)

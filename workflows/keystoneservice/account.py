@@ -9,40 +9,57 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
 from workflows.keystone import adoption, korc, probing, provisioning
-from workflows.keystone.child import blocked, decide_child
+from workflows.keystone.child import blocked, decide_child, reasons_by_phase
 from workflows.keystone.revocation import LOGIN
-from workflows.keystoneservice import delivery, manifests, reasons, rotation, unserved
-from workflows.keystoneservice.blocks import held, left_out, replaced
-from workflows.keystoneservice.identity import bound_to, resource_of
+from workflows.keystoneservice import delivery, identity, manifests, reasons, rotation, unserved
+from workflows.keystoneservice.blocks import ACCOUNT_CONDITION
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.keystoneservice.password import Password, reported_password, wanted_password
+from workflows.keystoneservice.password import WantedPassword, wanted_password
 from workflows.keystoneservice.roles import decide_roles
 from workflows.logins import login, passwords
+from workflows.logins.schedule import RotationCause
 from workflows.reconcile import unknown
-from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.decision import Act, Decision, Write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body, Key, Seen, mention
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
-_REASONS = {
-    Phase.REFUSED: reasons.ACCOUNT_ERROR,
-    Phase.COLLISION: reasons.ACCOUNT_COLLISION,
-    Phase.PROBING: reasons.PROBING,
-    Phase.FAILED: reasons.ACCOUNT_FAILED,
-    Phase.WAITING: reasons.WAITING_FOR_ACCOUNT,
-}
+_REASONS = reasons_by_phase(
+    error=reasons.ACCOUNT_ERROR,
+    collision=reasons.ACCOUNT_COLLISION,
+    failed=reasons.ACCOUNT_FAILED,
+    waiting=reasons.WAITING_FOR_ACCOUNT,
+)
 _DELAYED = (
     " (A new password is due. It is made after that, because it could not be delivered now; the old one stays valid.)"
 )
 _RECREATE = "Take spec.account out of the order, wait until it reads AccountNotDeclared, and put it back."
-_UNCERTAIN = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
+_MAYBE_FOREIGN = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
+"""In these phases, a child or its resource in Keystone is not known to be the order's."""
+_READY = ChildState(phase=Phase.READY)
+
+
+class _States(NamedTuple):
+    """The states of an account's children.
+
+    secret   the Secret with the wanted password
+    applied  ready once Keystone has that password
+    """
+
+    domain: ChildState
+    project: ChildState
+    user: ChildState
+    secret: ChildState
+    applied: ChildState
+    roles: list[ChildState]
 
 
 def names_admin(order: ServiceOrder, account: Account) -> bool:
@@ -53,178 +70,137 @@ def names_admin(order: ServiceOrder, account: Account) -> bool:
 
 
 def admin_refusal(order: ServiceOrder, account: Account, *, may_own: bool) -> Decision:
-    """`may_own` is True if the order has a managed User, or if that could not be read."""
-    name, domain, plane = account.effective_user(order.ref.name), account.effective_domain(order.plane), order.plane
-    remedy = (
-        "The order may own it already, and deleting the order would delete the plane's admin: give the plane's"
-        " spec.korc.adminCredential an identity of its own again."
-        if may_own
-        else "Delete this order and create it under another name; both names are immutable."
-    )
+    """Refuses an account that names the plane's admin.
+
+    may_own  the order has a managed User already, or that could not be read
+    """
+    plane = order.plane
+    name = account.effective_user(order.ref.name)
+    if may_own:
+        remedy = (
+            "The order may own it already, and deleting the order would delete the plane's admin: give the plane's"
+            " spec.korc.adminCredential an identity of its own again."
+        )
+    else:
+        remedy = "Delete this order and create it under another name; both names are immutable."
     message = (
-        f"User {name!r} in domain {domain!r} is the admin of ControlPlane {plane.key} (userName and domainName of its"
-        f" spec.korc.adminCredential): its password would be changed, and the plane locked out. {remedy}"
+        f"User {name!r} in domain {account.effective_domain(plane)!r} is the admin of ControlPlane {plane.key}"
+        " (userName and domainName of its spec.korc.adminCredential): its password would be changed, and the plane"
+        f" locked out. {remedy}"
     )
     return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))
 
 
 def decide_account(
-    order: ServiceOrder, account: Account | None, live: AccountStatus, seen: Seen, swept: Removing, was: str = ""
+    order: ServiceOrder, account: Account | None, status: AccountStatus, seen: Seen, sweep: Removing, former: str = ""
 ) -> Decision:
-    """The account's condition, status and next writes.
+    """Returns the account's condition, its new status and the next writes.
 
-    live   the order's current `status.account`
-    swept  the removal of undeclared children
-    was    describes a former identity whose children are still being removed
+    status  the order's current `status.account`
+    sweep   the removal of the children that the spec does not declare
+    former  names the children of an earlier spec that have to be removed first, if there are any
     """
     if account is None:
-        undeclared = left_out("account", held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT))
-        return unknown.with_remarks(undeclared, unknown.describe(_unknown_children(order, seen)))
-    if was:
-        fields = {"account": AccountStatus(secret_name=delivery.consumer_name(order.ref)).serialized()}
-        return replaced(swept, was, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, fields)
-    order = bound(order, account, seen)
+        remark = unknown.describe(_unknown_children(order, seen))
+        return unknown.with_remarks(ACCOUNT_CONDITION.when_undeclared(sweep), remark)
+    if former:
+        without_ids = AccountStatus(secret_name=delivery.consumer_name(order.ref))
+        return ACCOUNT_CONDITION.while_replacing(sweep, former, without_ids.serialized())
+
+    order = _with_domain_in_use(order, account, seen)
     domain = _decide_domain(order, account, seen)
-    if domain.phase is Phase.REFUSED:
-        # Project and user would be created in the foreign domain.
-        return Decision(
-            verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), writes=swept.writes
-        )
-    wanted = wanted_password(order, account, live, seen, sweeping=bool(swept.left))
-    states = _states(order, account, wanted, domain, seen)
+    if domain.phase is Phase.REFUSED:  # project and user would be created in the foreign object's domain
+        verdict = not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message)
+        return Decision(verdict=verdict, writes=sweep.writes)
+
+    password = wanted_password(order, account, status, seen, sweeping=bool(sweep.left))
+    states = _states(order, account, password, domain, seen)
     decision = (
-        _blocked(order, states, wanted, seen.now)
-        or held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
-        or wanted.preflight
-        or _provisioned(order, account, wanted.obstacle)
+        _blocked(order, states, password, seen.now)
+        or ACCOUNT_CONDITION.while_sweeping(sweep)
+        or password.preflight
+        or _provisioned(order, account, password.obstacle)
     )
-    writes = (*writes_of([domain, states.secret, states.project, states.user, *states.roles]), *swept.writes)
-    writes += wanted.preflight.writes if wanted.preflight else ()
-    if not states.applied.ready:
-        writes = (*login.withdraw(order.children, seen), *writes)
-    if states.applied.ready or seen.of(manifests.user_reference(order)) is None:
-        writes = (*writes, *passwords.superseded(order.children, wanted.generation, seen))
-    if states.applied.ready and states.user.ready:
-        writes += passwords.accepted(order.children, wanted.generation, delivery.consumer(order.ref), seen)
-    reported = reported_password(order, account, live, wanted, states.user, seen)
-    return replace(decision, writes=writes, fields={"account": _status(order, account, reported, live, seen)})
-
-
-class _States(NamedTuple):
-    """The states of an account's children. `applied` is ready once Keystone has the wanted password."""
-
-    domain: ChildState
-    project: ChildState
-    user: ChildState
-    secret: ChildState
-    applied: ChildState
-    roles: list[ChildState]
-
-
-def _states(order: ServiceOrder, account: Account, wanted: Password, domain: ChildState, seen: Seen) -> _States:
-    project = _created_after(domain, _decide_project(order, account, seen), manifests.project(order, account), seen)
-    user = _claims_after(project, _decide_user(order, account, wanted, seen))
-    ours = order.children.own(KORC_USER, "user", seen)
-    applied = passwords.decide_applied(order.children, wanted.generation, ours, seen.now)
-    secret = ChildState(phase=Phase.READY)
-    if not _uncertain([project]) and (applies(user) or (ours is not None and not applied.ready)):
-        secret = passwords.decide_secret(order.children, wanted.generation, ours, seen, adopt=account.adopt)
-    user = _created_after(project, _written_after(project, secret, user), manifests.user_reference(order), seen)
-    # No role is bound until user and project are known to be the order's.
-    undecided = _claims(project) or _claims(user) or _uncertain([project, user])
-    return _States(domain, project, user, secret, applied, [] if undecided else decide_roles(order, account, seen))
-
-
-def _decide_domain(order: ServiceOrder, account: Account, seen: Seen) -> ChildState:
-    wanted = manifests.domain(order, account)
-    return decide_child(wanted, order.marks, seen) if wanted else ChildState(phase=Phase.READY)
-
-
-def _claims_after(project: ChildState, user: ChildState) -> ChildState:
-    """The user is claimed after the project. Otherwise two orders that want both could each get one."""
-    waits = _claims(user) and (_claims(project) or _uncertain([project]))
-    return replace(user, writes=()) if waits else user
-
-
-def _written_after(project: ChildState, secret: ChildState, user: ChildState) -> ChildState:
-    """The User is written after its project has passed the probe and its password exists."""
-    waits = applies(user) and (_uncertain([project]) or not secret.ready)
-    return replace(user, writes=()) if waits else user
-
-
-def _blocked(order: ServiceOrder, states: _States, wanted: Password, now: datetime) -> Decision | None:
-    chain = _with_domain([states.project, states.user, states.secret, states.applied], states.domain, now)
-    blocker = _blocker(chain) or blocking(states.roles)
-    if blocker is None:
-        return None
-    waited_on = [states.project, states.user] if blocker in chain else [each for each in states.roles if not each.ready]
-    waited_on = [blocker] if blocker.phase is Phase.PROBING else waited_on
-    return blocked(reasons.ACCOUNT_READY, order.plane, blocker, _REASONS, waited_on, _DELAYED if wanted.delayed else "")
-
-
-def _provisioned(order: ServiceOrder, account: Account, obstacle: str) -> Decision:
-    name, domain = account.effective_user(order.ref.name), account.effective_domain(order.plane)
-    verdict = Verdict(
-        type=reasons.ACCOUNT_READY,
-        status=True,
-        reason=reasons.ACCOUNT_PROVISIONED,
-        message=obstacle or f"User {name!r} of domain {domain!r} can log in.",
-        requeue_after=FROZEN_SECONDS if obstacle else None,
+    generation = _generation_to_report(order, password, states.user, seen)
+    return replace(
+        decision,
+        writes=_writes(order, states, password, sweep, seen),
+        fields={"account": _status(order, account, generation, status, seen)},
     )
-    return Decision(verdict=verdict)
 
 
-def bound(order: ServiceOrder, account: Account, seen: Seen) -> ServiceOrder:
-    """Pins the registration to the Domain that its user and project refer to. K-ORC never changes a reference.
+def _with_domain_in_use(order: ServiceOrder, account: Account, seen: Seen) -> ServiceOrder:
+    """Keeps user and project with the K-ORC Domain that they refer to, even if the plane's admin domain is renamed."""
+    in_use = identity.domain_in_use(order, seen)
+    if in_use in ("", manifests.domain_handle(order, account)):
+        return order
+    return replace(order, domain_in_use=in_use)
 
-    Otherwise renaming the plane's admin domain could switch them between the plane's import and the order's own.
-    """
-    return order.model_copy(update={"bound": bound_to(order, account, seen)})
+
+def _states(order: ServiceOrder, account: Account, password: WantedPassword, domain: ChildState, seen: Seen) -> _States:
+    """Decides on each child, and holds back the writes that have to wait for another child."""
+    project_manifest = manifests.project(order, account)
+    project = _created_after(domain, _decide_project(order, account, project_manifest, seen), project_manifest, seen)
+    project_is_ours = project.phase not in _MAYBE_FOREIGN
+
+    user = _decide_user(order, account, password, seen)
+    if _is_claiming(user) and not _is_settled(project):
+        # The project is claimed first. Otherwise two orders that want both names could each get one.
+        user = replace(user, writes=())
+
+    live_user = order.children.own(KORC_USER, "user", seen)
+    applied = passwords.decide_applied(order.children, password.generation, live_user, seen.now)
+    secret = _READY
+    if project_is_ours and passwords.needs_secret(user, live_user, applied):
+        secret = passwords.decide_secret(order.children, password.generation, live_user, seen, adopt=account.adopt)
+
+    if applies(user) and not (project_is_ours and secret.ready):  # the User refers to both
+        user = replace(user, writes=())
+    user = _created_after(project, user, manifests.user_reference(order), seen)
+
+    roles = []
+    if _is_settled(project) and _is_settled(user):  # a role on a foreign user or project would give access away
+        roles = decide_roles(order, account, seen)
+    return _States(domain, project, user, secret, applied, roles)
 
 
-def _created_after(other: ChildState, state: ChildState, body: Body, seen: Seen) -> ChildState:
+def _is_claiming(state: ChildState) -> bool:
+    return any(write.act is Act.CLAIM for write in state.writes)
+
+
+def _is_settled(state: ChildState) -> bool:
+    """True once the probe and the claim are over, and have shown that the order may use the name."""
+    return state.phase not in _MAYBE_FOREIGN and not _is_claiming(state)
+
+
+def _created_after(dependency: ChildState, state: ChildState, manifest: Body, seen: Seen) -> ChildState:
     """Delays the creation of a child until the child that it refers to is Available.
 
     K-ORC would wait by itself, but could then create the resource just as a removal detaches the child as never
     created.
     """
-    if other.ready or seen.of(body) is not None or not applies(state):
+    if dependency.ready or seen.of(manifest) is not None or not applies(state):
         return state
-    message = f"{mention(body)} has yet to be created: {other.message}"
-    return replace(state, writes=(), message=message, child=other.child)
+    message = f"{mention(manifest)} has yet to be created: {dependency.message}"
+    return replace(state, writes=(), message=message, child=dependency.child)
 
 
-def _claims(state: ChildState) -> bool:
-    return any(each.act is Act.CLAIM for each in state.writes)
+def _decide_domain(order: ServiceOrder, account: Account, seen: Seen) -> ChildState:
+    own_import = manifests.domain(order, account)
+    return decide_child(own_import, order.marks, seen) if own_import else _READY
 
 
-def _uncertain(chain: list[ChildState]) -> bool:
-    """True if a resource of the chain is not known to be the order's."""
-    return any(state.phase in _UNCERTAIN for state in chain)
-
-
-def _blocker(chain: list[ChildState]) -> ChildState | None:
-    """The chain's blocker: refusals, collisions and probes first, then failures, then waits."""
-    for phases in (_UNCERTAIN, (Phase.FAILED,), (Phase.WAITING,)):
-        for state in chain:
-            if state.phase in phases:
-                return state
-    return None
-
-
-def _decide_project(order: ServiceOrder, account: Account, seen: Seen) -> ChildState:
-    wanted, marks = manifests.project(order, account), order.marks
+def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen: Seen) -> ChildState:
     if not account.project.create:
-        return decide_child(wanted, marks, seen)
-    domain = account.effective_domain(order.plane)
+        return decide_child(manifest, order.marks, seen)
     probed = probing.Probed(
-        child=wanted,
+        child=manifest,
         probe=manifests.project_probe(order, account),
         claim=manifests.project_claim(order, account),
-        marks=marks,
+        marks=order.marks,
         wording=probing.Wording(
             named=f"project {account.project.name!r}",
-            where=f"domain {domain!r}",
+            where=f"domain {account.effective_domain(order.plane)!r}",
             remedy="It is never taken over: set project.create to false to work in it, in a new order.",
             recreate=_RECREATE,
         ),
@@ -232,15 +208,18 @@ def _decide_project(order: ServiceOrder, account: Account, seen: Seen) -> ChildS
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _decide_user(order: ServiceOrder, account: Account, wanted: Password, seen: Seen) -> ChildState:
-    name, domain = account.effective_user(order.ref.name), account.effective_domain(order.plane)
+def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword, seen: Seen) -> ChildState:
+    name = account.effective_user(order.ref.name)
+    domain = account.effective_domain(order.plane)
 
-    def same(other: str, fields: Body) -> bool:
-        there = _domain_called(order, str(fields.get("domainRef")), seen)
-        return keystone_name_key(other) == keystone_name_key(name) and there == keystone_name_key(domain)
+    def is_same_user(other_name: str, other_resource: Body) -> bool:
+        if keystone_name_key(other_name) != keystone_name_key(name):
+            return False
+        other_domain = _domain_name(order, str(other_resource.get("domainRef")), seen)
+        return keystone_name_key(other_domain) == keystone_name_key(domain)
 
     probed = probing.Probed(
-        child=manifests.user(order, account, wanted.generation, wanted.mark),
+        child=manifests.user(order, account, password.generation, password.annotation),
         probe=manifests.user_probe(order, account),
         claim=manifests.user_claim(order, account),
         marks=order.marks,
@@ -252,61 +231,140 @@ def _decide_user(order: ServiceOrder, account: Account, wanted: Password, seen: 
             recreate=_RECREATE,
         ),
         adopt=account.adopt,
-        same=same,
+        same=is_same_user,
         blind=True,
-        exact=True,
+        exact=True,  # a write must not overwrite a request for a new password that has arrived since the read
     )
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _domain_called(order: ServiceOrder, handle: str, seen: Seen) -> str:
-    """A Domain object's folded name in Keystone; empty if unknown."""
+def _domain_name(order: ServiceOrder, handle: str, seen: Seen) -> str:
+    """Returns the name in Keystone of the K-ORC Domain `handle`. Empty if that object was not read."""
     if handle == order.plane.domain_handle:
-        return keystone_name_key(order.plane.admin_domain)
-    live = seen.children.get(Key(KORC_DOMAIN, order.plane.namespace, handle))
-    return keystone_name_key(str(resource_of(live.spec).get("name") or "")) if live else ""
+        return order.plane.admin_domain
+    domain = seen.children.get(Key(KORC_DOMAIN, order.plane.namespace, handle))
+    if domain is None:
+        return ""
+    return str(identity.resource_of(domain.spec).get("name") or "")
 
 
-def _with_domain(chain: list[ChildState], domain: ChildState, now: datetime) -> list[ChildState]:
-    """Appends the message of a failed or stalled domain import to every unready child of the chain."""
+def _writes(
+    order: ServiceOrder, states: _States, password: WantedPassword, sweep: Removing, seen: Seen
+) -> tuple[Write, ...]:
+    children = order.children
+    writes: tuple[Write, ...] = ()
+    if not states.applied.ready:  # K-ORC must stop logging in with the old password, or Keystone may lock the user
+        writes += login.withdraw(children, seen)
+    writes += writes_of([states.domain, states.secret, states.project, states.user, *states.roles])
+    writes += sweep.writes
+    if password.preflight:
+        writes += password.preflight.writes
+    delivered = delivery.consumer(order.ref)
+    return writes + passwords.tidy_secrets(children, password.generation, states.user, states.applied, delivered, seen)
+
+
+def _blocked(order: ServiceOrder, states: _States, password: WantedPassword, now: datetime) -> Decision | None:
+    """Returns the False condition for the first child that is not ready. None if all are."""
+    chain = _with_domain_fault([states.project, states.user, states.secret, states.applied], states.domain, now)
+    blocker = _first_blocker(chain)
+    waited_on = [states.project, states.user]
+    if blocker is None:
+        blocker = blocking(states.roles)
+        waited_on = [role for role in states.roles if not role.ready]
+    if blocker is None:
+        return None
+    if blocker.phase is Phase.PROBING:
+        waited_on = [blocker]
+    remark = _DELAYED if password.delayed else ""
+    return blocked(reasons.ACCOUNT_READY, order.plane, blocker, _REASONS, waited_on, remark)
+
+
+def _first_blocker(chain: list[ChildState]) -> ChildState | None:
+    """Returns the first refusal, collision or probe. Without one, it returns the first failure, or the first wait."""
+    for phases in (_MAYBE_FOREIGN, (Phase.FAILED,), (Phase.WAITING,)):
+        for state in chain:
+            if state.phase in phases:
+                return state
+    return None
+
+
+def _with_domain_fault(chain: list[ChildState], domain: ChildState, now: datetime) -> list[ChildState]:
+    """Appends the message of a failed or stalled domain import to every child of the chain that is not ready."""
     if domain.ready:
         return chain
-    stuck = domain.phase in (Phase.REFUSED, Phase.FAILED) or (
-        domain.child is not None and korc.stalled(domain.child, now)
-    )
-    if not stuck:
+    has_failed = domain.phase in (Phase.REFUSED, Phase.FAILED)
+    has_stalled = domain.child is not None and korc.stalled(domain.child, now)
+    if not (has_failed or has_stalled):
         return chain
-    return [each if each.ready else replace(each, message=f"{each.message} ({domain.message})") for each in chain]
+    return [state if state.ready else replace(state, message=f"{state.message} ({domain.message})") for state in chain]
+
+
+def _provisioned(order: ServiceOrder, account: Account, obstacle: str) -> Decision:
+    name = account.effective_user(order.ref.name)
+    verdict = Verdict(
+        type=reasons.ACCOUNT_READY,
+        status=True,
+        reason=reasons.ACCOUNT_PROVISIONED,
+        message=obstacle or f"User {name!r} of domain {account.effective_domain(order.plane)!r} can log in.",
+        requeue_after=FROZEN_SECONDS if obstacle else None,
+    )
+    return Decision(verdict=verdict)
 
 
 def _unknown_children(order: ServiceOrder, seen: Seen) -> tuple[str, ...]:
     return unknown.mentions(unserved.children(order.marks, seen))
 
 
-def _status(order: ServiceOrder, account: Account, wanted: Password, live: AccountStatus, seen: Seen) -> dict[str, Any]:
-    """Builds `status.account`. The rotation time is the Secret's creation time, so every attempt reports the same."""
+def _generation_to_report(order: ServiceOrder, password: WantedPassword, user: ChildState, seen: Seen) -> int:
+    """Returns the value for `status.account.passwordGeneration`."""
+    if password.cause is RotationCause.SCHEDULED and not applies(user):
+        # Once the status has the next generation, the rotation is no longer due. So the User has to get it first.
+        live_user = order.children.own(KORC_USER, "user", seen)
+        assert live_user is not None
+        return passwords.generation_of(live_user)
+    return password.generation
+
+
+def _status(order: ServiceOrder, account: Account, generation: int, old: AccountStatus, seen: Seen) -> dict[str, Any]:
+    """Builds the next `status.account` from the children and the `old` one."""
     user = order.children.own(KORC_USER, "user", seen)
     project = order.children.own(KORC_PROJECT, "project", seen)
-    rotated = live.last_password_rotation
-    if wanted.generation > 1 and live.password_generation != wanted.generation:
-        made = seen.of(delivery.password_secret(order, wanted.generation))
-        when = (made.metadata.creation_timestamp if made else None) or seen.now
-        rotated = rfc3339(when)
-    expiry = korc.password_expiry(user) if user else None
+    scheduled_from = None  # after a rotation, the schedule counts from `lastPasswordRotation`
+    if user is not None and generation == old.password_generation:
+        scheduled_from = rotation.scheduled_from(order, account, old, seen.now)
     status = AccountStatus(
         secret_name=delivery.consumer_name(order.ref),
         user_id=adoption.reported_id(user, manifests.user(order, account, 1, None), seen.ids),
         project_id=adoption.reported_id(project, manifests.project(order, account), seen.ids),
-        password_generation=wanted.generation if user else None,
-        last_password_rotation=rotated,
-        password_expires_at=rfc3339(expiry) if expiry else None,
-        scheduled_from=rotation.scheduled_from(order, account, live, seen.now)
-        if user and live.password_generation == wanted.generation
-        else None,
-        # The login outlives a lost status, and stays until the last application credential is gone.
-        application_credential=live.application_credential
-        or (CredentialStatus() if order.children.own(SECRET, LOGIN, seen) else None),
-        unknown_children=_unknown_children(order, seen) or None,  # the delivery's step composes the last message
+        password_generation=generation if user else None,
+        password_expires_at=_password_expiry(user),
+        last_password_rotation=_last_rotation(order, generation, old, seen),
+        scheduled_from=scheduled_from,
+        application_credential=_credential_status(order, old, seen),
+        unknown_children=_unknown_children(order, seen) or None,  # for the delivery's step, which words the condition
     )
-    upcoming = rotation.next_rotation(account, status, user) if user else None
-    return status.model_copy(update={"next_password_rotation": upcoming}).serialized()
+    if user is not None:
+        status = status.model_copy(update={"next_password_rotation": rotation.next_rotation(account, status, user)})
+    return status.serialized()
+
+
+def _password_expiry(user: Child | None) -> str | None:
+    expiry = korc.password_expiry(user) if user else None
+    return rfc3339(expiry) if expiry else None
+
+
+def _last_rotation(order: ServiceOrder, generation: int, old: AccountStatus, seen: Seen) -> str | None:
+    if generation <= 1 or generation == old.password_generation:
+        return old.last_password_rotation
+    # With the Secret's creation time, every attempt of the step reports the same time.
+    secret = seen.of(delivery.password_secret(order, generation))
+    created_at = secret.metadata.creation_timestamp if secret else None
+    return rfc3339(created_at or seen.now)
+
+
+def _credential_status(order: ServiceOrder, old: AccountStatus, seen: Seen) -> CredentialStatus | None:
+    """Returns `applicationCredential`, which has to be present for the credential's step to remove what is left."""
+    if old.application_credential:
+        return old.application_credential
+    # K-ORC's login Secret stays until the last application credential is gone, so it makes up for a lost status.
+    return CredentialStatus() if order.children.own(SECRET, LOGIN, seen) else None

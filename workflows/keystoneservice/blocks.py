@@ -1,33 +1,50 @@
-"""The condition of a block whose children are being removed. Shared by catalog and account."""
+"""Builds the condition of the `catalog` or `account` block while children of that block are being removed."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from workflows.children.removal import Removing
+from workflows.keystoneservice import reasons
 from workflows.keystoneservice.gates import undeclared
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.verdict import not_ready
 
 
-def held(swept: Removing, type_: str, reason: str) -> Decision | None:
-    """The block waits while undeclared children are being removed."""
-    if not swept.left:
-        return None
-    message = f"{len(swept.left)} children that are not declared any more are being removed: {swept.left[0]}"
-    return Decision(verdict=not_ready(type_, reason, message), writes=swept.writes, linger=swept.linger)
+@dataclass(frozen=True)
+class BlockCondition:
+    """A block's field in spec and status, the type of its condition, and that condition's reason while it waits."""
+
+    field: str
+    type: str
+    waiting: str
+
+    def while_sweeping(self, sweep: Removing) -> Decision | None:
+        """Returns the wait for the removal of children that the spec no longer declares. None if there are none."""
+        if not sweep.left:
+            return None
+        message = f"{len(sweep.left)} children that are not declared any more are being removed: {sweep.left[0]}"
+        return self._wait(message, sweep)
+
+    def while_replacing(self, sweep: Removing, former: str, status: dict[str, Any]) -> Decision:
+        """Returns the wait for the removal of the children that the block has made under other names.
+
+        former  names those children in the message
+        status  the block's status meanwhile
+        """
+        left = "; ".join(sweep.left) or "its children are being read"
+        message = f"The order declared {former} before, which is removed first: {left}"
+        return replace(self._wait(message, sweep), fields={self.field: status})
+
+    def when_undeclared(self, sweep: Removing) -> Decision:
+        """Removes the status of a block that the spec lacks. Its condition is True once its children are gone."""
+        decision = self.while_sweeping(sweep) or Decision(verdict=undeclared(self.field))
+        return replace(decision, fields={self.field: None})
+
+    def _wait(self, message: str, sweep: Removing) -> Decision:
+        return Decision(verdict=not_ready(self.type, self.waiting, message), writes=sweep.writes, linger=sweep.linger)
 
 
-def replaced(swept: Removing, was: str, type_: str, reason: str, fields: dict[str, Any]) -> Decision:
-    """The block waits until the children of its former identity are gone."""
-    message = (
-        f"The order declared {was} before, which is removed first:"
-        f" {'; '.join(swept.left) or 'its children are being read'}"
-    )
-    return Decision(verdict=not_ready(type_, reason, message), writes=swept.writes, fields=fields, linger=swept.linger)
-
-
-def left_out(block: str, sweeping: Decision | None) -> Decision:
-    """A block that the spec does not declare has no status field, and is True once its children are gone."""
-    return replace(sweeping or Decision(verdict=undeclared(block)), fields={block: None})
+CATALOG_CONDITION = BlockCondition("catalog", reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG)
+ACCOUNT_CONDITION = BlockCondition("account", reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)

@@ -11,49 +11,51 @@ from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import adoption, provisioning, same_type
 from workflows.keystone.catalog import Entry, decide_condition, decide_endpoints
+from workflows.keystone.child import reasons_by_phase
 from workflows.keystoneservice import manifests, reasons
-from workflows.keystoneservice.blocks import held, left_out, replaced
+from workflows.keystoneservice.blocks import CATALOG_CONDITION
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.unknown import with_remarks
 
-_REASONS = {
-    Phase.REFUSED: reasons.CATALOG_ERROR,
-    Phase.COLLISION: reasons.SERVICE_COLLISION,
-    Phase.PROBING: reasons.PROBING,
-    Phase.FAILED: reasons.CATALOG_FAILED,
-    Phase.WAITING: reasons.WAITING_FOR_CATALOG,
-    Phase.READY: reasons.CATALOG_REGISTERED,
-}
+_REASONS = reasons_by_phase(
+    error=reasons.CATALOG_ERROR,
+    collision=reasons.SERVICE_COLLISION,
+    failed=reasons.CATALOG_FAILED,
+    waiting=reasons.WAITING_FOR_CATALOG,
+) | {Phase.READY: reasons.CATALOG_REGISTERED}
 
 
 def decide_catalog(
-    order: ServiceOrder, catalog: Catalog | None, seen: Seen, swept: Removing, was: str = ""
+    order: ServiceOrder, catalog: Catalog | None, seen: Seen, sweep: Removing, former: str = ""
 ) -> Decision:
-    """The catalog's condition, status and next writes.
+    """Returns the catalog's condition, its new status and the next writes.
 
-    swept  the removal of undeclared children
-    was    describes a former identity whose children are still being removed
+    sweep   the removal of the children that the spec does not declare
+    former  names the service of an earlier spec that has to be removed first, if there is one
     """
     if catalog is None:
-        return left_out("catalog", held(swept, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG))
+        return CATALOG_CONDITION.when_undeclared(sweep)
     entry = manifests.entry(order, catalog)
-    if was:
-        fields = {"catalog": _status(entry, seen, ours=False)}
-        return replaced(swept, was, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG, fields)
+    if former:
+        return CATALOG_CONDITION.while_replacing(sweep, former, _status(entry, seen, with_ids=False))
+
     service = _decide_service(order, entry, seen)
     states = [service, *decide_endpoints(entry, service, seen)]
-    decision = decide_condition(entry, states, swept, seen, reasons.CATALOG_READY, _REASONS)
-    ours = seen.of(entry.service) is not None and service.phase is not Phase.REFUSED
-    return replace(decision, fields={"catalog": _status(entry, seen, ours=ours)})
+    decision = decide_condition(entry, states, sweep, seen, reasons.CATALOG_READY, _REASONS)
+    has_own_service = seen.of(entry.service) is not None and service.phase is not Phase.REFUSED
+    return replace(decision, fields={"catalog": _status(entry, seen, with_ids=has_own_service)})
 
 
 def name_other_services(registered: Decision, others: Sequence[Child]) -> Decision:
-    """Adds the other services of the type to a True decision. Their ids let the watcher report their deletion."""
+    """Adds a warning to the True condition if the catalog has other services of the same type.
+
+    The status gets their ids, so that the watcher can signal the order when one of them is deleted.
+    """
     if not others:
         return registered
-    catalog = {**registered.fields["catalog"], "otherServiceIDs": [each.status.id for each in others]}
+    catalog = {**registered.fields["catalog"], "otherServiceIDs": [other.status.id for other in others]}
     remark = f"The catalog also has {same_type.describe(others)}. Clients that look up this type may get either."
     return with_remarks(replace(registered, fields={"catalog": catalog}), remark)
 
@@ -67,11 +69,12 @@ def _decide_service(order: ServiceOrder, entry: Entry, seen: Seen) -> ChildState
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _status(entry: Entry, seen: Seen, *, ours: bool) -> dict[str, object]:
-    """Builds `status.catalog`, with one row per declared interface. Unknown ids are empty."""
-    rows = []
+def _status(entry: Entry, seen: Seen, *, with_ids: bool) -> dict[str, object]:
+    """Builds `status.catalog`, with one row for each declared interface. Unknown ids are empty."""
+    endpoints = []
     for declared in entry.endpoints:
-        rows.append(EndpointStatus(interface=declared.interface, id=entry.endpoint_id(declared, seen) if ours else ""))
-    service_id = adoption.reported_id(seen.of(entry.service) if ours else None, entry.service, seen.ids)
-    status = CatalogStatus(service_id=service_id, endpoints=tuple(rows))
+        endpoint_id = entry.endpoint_id(declared, seen) if with_ids else ""
+        endpoints.append(EndpointStatus(interface=declared.interface, id=endpoint_id))
+    service_id = adoption.reported_id(seen.of(entry.service), entry.service, seen.ids) if with_ids else ""
+    status = CatalogStatus(service_id=service_id, endpoints=tuple(endpoints))
     return status.model_dump(mode="json", by_alias=True)

@@ -1,6 +1,7 @@
-"""Manifests for an account's password Secrets and for their delivery through OpenBao.
+"""Builds the manifests that deliver an account's login through OpenBao.
 
-Source Secret, PushSecret and ExternalSecret live beside the order. Only External Secrets writes the consumer Secret.
+The step writes the login into the *source Secret*. A PushSecret copies that to OpenBao, and an ExternalSecret fetches
+it into the *consumer Secret*, `<name>-credentials`, which the service reads. All four are in the order's namespace.
 Content is compared byte by byte, so equal input must produce equal bytes.
 """
 
@@ -12,12 +13,14 @@ from collections.abc import Collection, Mapping, Sequence
 from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET
 from workflows.api.orders.keystoneservice import Account
 from workflows.delivery.external_secrets import push_spec
-from workflows.keystoneservice.manifests import Body, ServiceOrder, metadata, password_prefix, prefix
+from workflows.delivery.secret import delivered_name, delivered_reference
+from workflows.keystoneservice.manifests import Body, ServiceOrder, metadata, prefix
 from workflows.logins import clouds, formats, passwords
 from workflows.logins.clouds import Cloud
 from workflows.reconcile.observed import reference
 from workflows.reconcile.order import OrderRef
 
+_PASSWORD_KEYS = ("password", clouds.DOCUMENT)
 _KEYS = ("password", *clouds.CREDENTIAL_KEYS, clouds.CACERT)
 
 PUSH_HASH = "c5c3.io/keystoneservice-push-hash"
@@ -29,14 +32,10 @@ FORCE_SYNC = "external-secrets.io/force-sync"
 PUSH_AGAIN = "c5c3.io/push-again"
 """Annotation of the PushSecret: the time of a fetch that returned stale content."""
 
-DEFERRED = "c5c3.io/deferred-metadata"
-"""Annotation of a source Secret that an earlier release made: the digest of the order's metadata at the upgrade. The
-ExternalSecret is not written for that metadata alone, because an upgrade must not cause a fetch."""
-
 
 def password_name(order: OrderRef, generation: int) -> str:
-    """The Secret of one generation. K-ORC applies a password only when this name changes."""
-    return f"{password_prefix(order)}{generation}"
+    """Returns the name of the Secret in the plane's namespace that holds this generation's password."""
+    return f"{prefix(order)}{passwords.STEM}{generation}"
 
 
 def password_secret(order: ServiceOrder, generation: int) -> Body:
@@ -48,71 +47,82 @@ def source_name(order: OrderRef) -> str:
 
 
 def backup_name(order: OrderRef) -> str:
-    """The PushSecret."""
+    """Returns the name of the PushSecret."""
     return f"{prefix(order)}backup"
 
 
 def consumer_name(order: OrderRef) -> str:
-    """The ExternalSecret and its Secret. Services refer to this name, so it has no hash."""
-    return f"{order.name}-credentials"
+    """Returns the name of the consumer Secret, which is also that of its ExternalSecret."""
+    return delivered_name(order)
 
 
 def consumer(order: OrderRef) -> Body:
-    """A reference to the consumer Secret, which only External Secrets writes."""
-    return {"kind": SECRET, "metadata": {"name": consumer_name(order), "namespace": order.namespace}}
+    """Returns kind, namespace and name of the consumer Secret."""
+    return delivered_reference(order)
+
+
+def push_reference(order: OrderRef) -> Body:
+    return reference(PUSH_SECRET, order.namespace, backup_name(order))
+
+
+def external_reference(order: OrderRef) -> Body:
+    return reference(EXTERNAL_SECRET, order.namespace, consumer_name(order))
 
 
 def transfers(order: OrderRef) -> tuple[Body, Body]:
-    """References to PushSecret and ExternalSecret. Those of CobaltCore do not carry the order's labels."""
-    return (
-        reference(PUSH_SECRET, order.namespace, backup_name(order)),
-        reference(EXTERNAL_SECRET, order.namespace, consumer_name(order)),
-    )
+    """Identifies the PushSecret and the ExternalSecret. They are read by name, because CobaltCore's have no labels."""
+    return push_reference(order), external_reference(order)
 
 
 def source_secret(order: ServiceOrder) -> Body:
-    """The source Secret without its data. It is pushed as a whole."""
+    """Builds the manifest of the Secret that is pushed to OpenBao. The step adds its data."""
     return {"kind": SECRET, "metadata": metadata(order, source_name(order.ref), order.ref.namespace)}
 
 
 def remote_key(order: OrderRef) -> str:
-    """The key in OpenBao, below the store's path. OpenBao's policy restricts a tenant to its namespace."""
+    """Returns the key in OpenBao, below the store's path. OpenBao's policy restricts a tenant to its namespace."""
     return f"openstack/keystone/{order.namespace}/{order.name}/service-accounts/credentials"
 
 
 def delivered_keys(keys: Collection[str]) -> list[str]:
-    """The keys of the source Secret that are delivered, in a fixed order."""
-    return [*(key for key in _KEYS if key in keys), *sorted(filter(formats.is_format_key, keys))]
+    """Selects the keys of the source Secret that the consumer Secret gets, in a fixed order."""
+    login_keys = [key for key in _KEYS if key in keys]
+    return login_keys + sorted(filter(formats.is_format_key, keys))
 
 
 def login(order: ServiceOrder, account: Account, cloud: Cloud, secret: str, credential_id: str = "") -> dict[str, str]:
-    """`secret` is the password, or the secret of the application credential with `credential_id`."""
+    """Returns the values of the source Secret.
+
+    secret  the password, or the secret of the application credential with `credential_id`
+    """
     if credential_id:
         return clouds.credential_login(cloud, credential_id, secret)
-    user, domain = account.effective_user(order.ref.name), account.effective_domain(order.plane)
+    user = account.effective_user(order.ref.name)
+    domain = account.effective_domain(order.plane)
     return clouds.password_login(cloud, user, domain, secret, account.project.name)
 
 
 def digest(values: Mapping[str, str]) -> str:
-    """Identifies the content of the source Secret in annotations. The other keys repeat the document."""
+    """Hashes the values of the source Secret, so that an annotation can show which content was pushed or fetched."""
+    # The other keys only repeat parts of clouds.yaml.
     keys = (clouds.DOCUMENT, clouds.CACERT, *sorted(filter(formats.is_format_key, values)))
     return hashlib.sha256("".join(values.get(key, "") for key in keys).encode()).hexdigest()
 
 
 def push_secret(order: ServiceOrder, content: str) -> Body:
-    """Mirrors the source Secret to OpenBao. Deleting the PushSecret deletes that copy.
+    """Builds the PushSecret that copies the source Secret to OpenBao. Deleting it deletes that copy.
 
-    content  the digest of the pushed document
+    content  the `digest` of the source Secret
     """
     spec = push_spec(order.plane, source_name(order.ref), remote_key(order.ref))
     meta = metadata(order, backup_name(order.ref), order.ref.namespace, {PUSH_HASH: content})
     return {"kind": PUSH_SECRET, "metadata": meta, "spec": spec}
 
 
-def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequence[str] = _KEYS[:2]) -> Body:
-    """Fetches the consumer Secret from OpenBao.
+def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequence[str] = _PASSWORD_KEYS) -> Body:
+    """Builds the ExternalSecret that fetches the consumer Secret from OpenBao.
 
-    content  the digest of the pushed document
+    content  the `digest` of the source Secret
     synced   `status.syncedResourceVersion` of the PushSecret, which changes with each push
     """
     key = remote_key(order.ref)

@@ -19,7 +19,7 @@ BLOCKS = {
 
 
 def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.Gate | None:
-    """The plane exists and lets this namespace register services; the order is frozen otherwise."""
+    """Returns the reason to freeze the order, or None if the plane exists and lets this namespace register services."""
     if plane is None:
         return gates.plane_not_found(plane_key)
     if plane.registers(order.namespace):
@@ -33,6 +33,7 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
 
 
 def undeclared(block: str) -> Verdict:
+    """Returns the True condition of a block that the spec does not declare."""
     type_, reason = BLOCKS[block]
     return Verdict(type=type_, status=True, reason=reason, message=f"The order declares no {block}.")
 
@@ -40,22 +41,24 @@ def undeclared(block: str) -> Verdict:
 _GATED = frozenset({gates.CONTROL_PLANE_NOT_FOUND, gates.WAITING_FOR_ADMIN_CREDENTIAL, reasons.NAMESPACE_NOT_ALLOWED})
 
 
-def swept(status: dict[str, Any], generation: int, block: str) -> bool:
-    """True if a reconciliation of this generation has found no undeclared children of the block.
+def was_swept(status: dict[str, Any], generation: int, block: str) -> bool:
+    """True if a reconciliation of this `metadata.generation` has found no undeclared children of the block.
 
     A True condition proves that, unless a gate has set it: a gate reports an undeclared block as True without reading
     its children. The other block's reason reveals that case.
     """
     conditions = status.get("conditions") or []
-    if any(each.get("reason") in _GATED for each in conditions):
+    if any(condition.get("reason") in _GATED for condition in conditions):
         return False
     type_, _ = BLOCKS[block]
-    return any(
-        each.get("type") == type_ and each.get("status") == "True" and each.get("observedGeneration") == generation
-        for each in conditions
-    )
+    for condition in conditions:
+        if condition.get("type") == type_:
+            return bool(condition.get("status") == "True" and condition.get("observedGeneration") == generation)
+    return False
 
 
 def left_out(block: str, spec: Mapping[str, Any]) -> Outcome | None:
-    """The outcome of a block that the spec does not declare: True, and no status field. None if it is declared."""
-    return None if spec.get(block) else Outcome(verdicts=(undeclared(block),), fields={block: None})
+    """Returns the True condition and the cleared status field of an undeclared block. None if the spec has it."""
+    if spec.get(block):
+        return None
+    return Outcome(verdicts=(undeclared(block),), fields={block: None})

@@ -1,233 +1,266 @@
-"""Finds the children of a former identity, left when a block was removed and added again with other names.
+"""Finds the children that a block has made under other names than the spec has now: its former identity.
 
-K-ORC never changes a reference, and renames a resource in Keystone without checking that the new name is free. So these
-children are removed like undeclared ones. The new identity is created afterwards, behind its own probe and claim.
+Names are immutable, but a block can be removed from the spec and added again with others. K-ORC never changes a
+reference, and renames a resource in Keystone without checking that the new name is free. So the former children are
+removed like undeclared ones. The new ones are created afterwards, each after its own probe and claim.
+
+A managed child with another name is removed only if the order holds the claim of that name, which proves that the order
+has made it. Any other child is corrected in place. It was edited, or comes from CobaltCore, which makes no claims.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
-from workflows.api.meta import Model
-from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
+from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone.adoption import is_interim
 from workflows.keystone.revocation import LOGIN
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.manifests import ServiceOrder
+from workflows.logins.passwords import STEM
 from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.observed import Body, Seen
 
-Claims = frozenset[str] | None
-"""The `deciding_claims` that the order holds. None before they are read; every candidate counts as replaced then.
-
-A child is replaced only if the order holds the claim of the child's identity, which proves that the order created it
-under that name. Any other differing child is corrected in place. It was edited, or comes from CobaltCore,
-which makes no claims.
-"""
+# The suffixes of the children that are removed together. One that ends in `-` or `-v` stands for all that begin so.
+_WITH_SERVICE = ("service", "endpoint-", "region-ep-")
+_WITH_USER = ("user", STEM, "assign-", CREDENTIAL, VALUE, LOGIN)
+_WITH_PROJECT = ("project", *_WITH_USER)
+_WITH_DOMAIN = ("domain", *_WITH_PROJECT)
 
 
-class Replaced(Model):
-    """The names of the children to remove first, and a description of their identity."""
+@dataclass(frozen=True)
+class FormerIdentity:
+    """The children to remove before the block can be made as declared. Both fields are empty if there are none.
+
+    names        of those children
+    description  for the condition's message, such as `project 'old', user 'nova'`
+    """
 
     names: frozenset[str] = frozenset()
-    was: str = ""
+    description: str = ""
 
 
-def replaced(block: str, order: ServiceOrder, spec: KeystoneServiceSpec, seen: Seen, claims: Claims) -> Replaced:
-    """The children of a declared block that belong to a former identity."""
-    if block == "catalog":
-        return _replaced_catalog(order, spec.catalog, seen, claims) if spec.catalog else Replaced()
-    return _replaced_account(order, spec.account, seen, claims) if spec.account else Replaced()
+@dataclass(frozen=True, kw_only=True)
+class _Claimed:
+    """Which names the order has claimed.
+
+    live      it has claimed a name that one of the block's children has now, so it has made that child
+    declared  the kinds whose name in the spec it has claimed. If such a child has another name, it was edited
+    """
+
+    live: bool
+    declared: Collection[Kind]
 
 
-def claimed(block: str, order: ServiceOrder, spec: KeystoneServiceSpec) -> tuple[str, ...]:
-    """The claims of the block's declared identity."""
-    if block == "catalog":
-        return _service_claims(order, spec.catalog) if spec.catalog else ()
-    return _claimed(order, spec.account) if spec.account else ()
+_BY_NAMES_ALONE = _Claimed(live=True, declared=())
+"""With this, every child that has another name than the spec counts as a former one."""
 
 
-def deciding_claims(block: str, order: ServiceOrder, spec: KeystoneServiceSpec, seen: Seen) -> tuple[str, ...]:
-    """The claims that distinguish a former identity from an edited child."""
-    if block == "catalog":
-        former = _former_service_claim(order, spec.catalog, seen) if spec.catalog else ()
+def former_identity(
+    order: ServiceOrder, block: Catalog | Account | None, seen: Seen, claims: frozenset[str]
+) -> FormerIdentity:
+    """Returns the block's children that were made for an earlier spec. `claims` are the Leases that the order holds."""
+    if block is None:
+        return FormerIdentity()
+    claimed = _Claimed(
+        live=not claims.isdisjoint(_live_claims(order, block, seen)),
+        declared=_declared_and_claimed(order, block, claims),
+    )
+    return _former(order, block, claimed, seen)
+
+
+def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | None, seen: Seen) -> bool:
+    """True if a child differs from the spec in a name. Only then does the step have to read `deciding_claims`."""
+    if block is None:
+        return False
+    return bool(_former(order, block, _BY_NAMES_ALONE, seen).names)
+
+
+def deciding_claims(order: ServiceOrder, block: Catalog | Account | None, seen: Seen) -> tuple[str, ...]:
+    """Returns the Leases for the names in the spec, and for the names that the block's children have now."""
+    if block is None:
+        return ()
+    if isinstance(block, Catalog):
+        declared = _service_claims(order, block)
     else:
-        former = _former_claims(order, spec.account, seen) if spec.account else ()
-    return (*claimed(block, order, spec), *former)
+        declared = (manifests.user_claim(order, block), manifests.project_claim(order, block))
+    return (*declared, *_live_claims(order, block, seen))
 
 
 def reported_ids(status: Mapping[str, Any]) -> dict[Kind, str]:
-    """The Keystone ids in an order's status, by the kind of their child."""
+    """Returns the Keystone ids in an order's status, by the kind of their child."""
     catalog = CatalogStatus.model_validate(status.get("catalog") or {})
     account = AccountStatus.model_validate(status.get("account") or {})
     return {KORC_SERVICE: catalog.service_id, KORC_USER: account.user_id, KORC_PROJECT: account.project_id}
 
 
 def cited_ids(status: Mapping[str, Any]) -> frozenset[str]:
-    """The Keystone ids of the other services that the order's message names."""
-    return frozenset((status.get("catalog") or {}).get("otherServiceIDs") or ())
+    """Returns the Keystone ids of the other services of the same type, which the order's message names."""
+    catalog = status.get("catalog") or {}
+    return frozenset(catalog.get("otherServiceIDs") or ())
 
 
-def _replaced_catalog(order: ServiceOrder, catalog: Catalog, seen: Seen, claims: Claims) -> Replaced:
-    """The service under another name or type, with its endpoints."""
-    wanted = manifests.entry(order, catalog).service
-    live, declared = _resource(_own(order, wanted, seen)), wanted["spec"]["resource"]
-    if live is None or all(live.get(field) == declared[field] for field in ("type", "name")):
-        return Replaced()
-    if "name" not in live:
-        # An unnamed service gets the declared name if the order has claimed that name.
-        if claims is not None and not claims.isdisjoint(_service_claims(order, catalog)):
-            return Replaced()
-    elif claims is not None and claims.isdisjoint(_former_service_claim(order, catalog, seen)):
-        return Replaced()
-    was = f"service {live.get('name', '')!r} of type {live.get('type')!r}"
-    return Replaced(names=_names(order, seen, "service", "endpoint-", "region-ep-"), was=was)
-
-
-def _replaced_account(order: ServiceOrder, account: Account, seen: Seen, claims: Claims) -> Replaced:
-    """A former domain, project or user with its dependents, including the user's passwords."""
-    user_claim, project_claim = _claimed(order, account)
-    claims_user = user_claim in (claims or ())
-    claims_project = account.project.create and project_claim in (claims or ())  # an import is never claimed
-    made_them = claims is None or not claims.isdisjoint(_former_claims(order, account, seen))
-    wanted_project, wanted_user = manifests.project(order, account), manifests.user(order, account, 1, None)
-    project, user = _own(order, wanted_project, seen), _own(order, wanted_user, seen)
-
-    # Each child refers to the one before it, so it is replaced together with that one.
-    former: list[str] = []
-    suffixes = ["user", "password-v", "assign-", CREDENTIAL, VALUE, LOGIN]
-    if made_them and not (claims_user or claims_project) and (domain := _former_domain(order, account, seen)):
-        former.append(domain)
-        suffixes.append("domain")
-    if project and (former or _is_former(project, wanted_project, claims_wanted=claims_project, made_it=made_them)):
-        former.append(_described(project))
-    if former:
-        suffixes.append("project")
-    if user and (former or _is_former(user, wanted_user, claims_wanted=claims_user, made_it=made_them)):
-        former.append(_described(user))
-    if not former:
-        return Replaced()
-    return Replaced(names=_names(order, seen, *suffixes), was=", ".join(former))
-
-
-def bound_to(order: ServiceOrder, account: Account, seen: Seen) -> str:
-    """The Domain object that the existing user or project refers to, or empty."""
-    handles = (manifests.domain_name(order.ref), order.plane.domain_handle)
-    for body in (manifests.user_reference(order), manifests.project(order, account)):
-        refers = (_resource(_own(order, body, seen)) or {}).get("domainRef")
-        if refers in handles:
-            return str(refers)
+def domain_in_use(order: ServiceOrder, seen: Seen) -> str:
+    """Returns the name of the K-ORC Domain that the existing User or Project refers to. Empty if there is none."""
+    possible = (order.children.name("domain"), order.plane.domain_handle)
+    for child in _user_and_project(order, seen):
+        reference = resource_of(child.spec).get("domainRef")
+        if reference in possible:
+            return str(reference)
     return ""
 
 
-def _former_domain(order: ServiceOrder, account: Account, seen: Seen) -> str:
-    """Describes the domain of the existing user or project, if it differs from the declared domain."""
-    own, plane = manifests.domain_name(order.ref), order.plane
-    wanted = manifests.domain(order.model_copy(update={"bound": own}), account)
-    live = _own(order, wanted, seen) if wanted and account.domain_name else None
-    if wanted and live and _is_former(live, wanted):
-        return _described(live)
-    bound = bound_to(order, account, seen)
-    if bound == own and not account.domain_name:
-        return "the domain of an import of its own"
-    if bound == plane.domain_handle and account.domain_name not in ("", plane.admin_domain):
+def resource_of(spec: dict[str, Any]) -> dict[str, Any]:
+    """Returns `spec.resource` of a managed child, or `spec.import.filter` of an import."""
+    imported = spec.get("import") or {}
+    return spec.get("resource") or imported.get("filter") or {}
+
+
+def _former(order: ServiceOrder, block: Catalog | Account, claimed: _Claimed, seen: Seen) -> FormerIdentity:
+    if isinstance(block, Catalog):
+        return _former_service(order, block, claimed, seen)
+    return _former_account(order, block, claimed, seen)
+
+
+def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, seen: Seen) -> FormerIdentity:
+    """Returns the Service and its endpoints if the order has made it under another name or type."""
+    service = order.children.own(KORC_SERVICE, "service", seen)
+    if service is None:
+        return FormerIdentity()
+    live = _identifying_fields(service)
+    if live.get("type") == catalog.service_type and live.get("name") == catalog.effective_name(order.ref.name):
+        return FormerIdentity()
+    if "name" in live and not claimed.live:
+        return FormerIdentity()  # it was edited, or comes from CobaltCore
+    if "name" not in live and KORC_SERVICE in claimed.declared:
+        return FormerIdentity()  # it is about to get the declared name
+    description = f"service {live.get('name', '')!r} of type {live.get('type')!r}"
+    return FormerIdentity(_names(order, _WITH_SERVICE, seen), description)
+
+
+def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, seen: Seen) -> FormerIdentity:
+    """Returns the first of domain, project and user that has changed, with all children that depend on it."""
+    project = order.children.own(KORC_PROJECT, "project", seen)
+    user = order.children.own(KORC_USER, "user", seen)
+
+    # A claim covers the domain too. So if the order has claimed a declared name, the domain has not changed.
+    if claimed.live and not claimed.declared:
+        domain = _describe_former_domain(order, account, seen)
+        if domain:
+            return FormerIdentity(_names(order, _WITH_DOMAIN, seen), ", ".join([domain, *_describe(project, user)]))
+
+    if project is not None and _is_former(project, manifests.project(order, account), claimed):
+        return FormerIdentity(_names(order, _WITH_PROJECT, seen), ", ".join(_describe(project, user)))
+
+    if user is not None and _is_former(user, manifests.user(order, account, 1, None), claimed):
+        return FormerIdentity(_names(order, _WITH_USER, seen), ", ".join(_describe(user)))
+
+    return FormerIdentity()
+
+
+def _describe_former_domain(order: ServiceOrder, account: Account, seen: Seen) -> str:
+    """Names the domain of the existing user or project if the spec has another. Empty otherwise."""
+    plane = order.plane
+    if not account.domain_name:  # the spec means the plane's admin domain
+        uses_own_import = domain_in_use(order, seen) == order.children.name("domain")
+        return "the domain of an import of its own" if uses_own_import else ""
+
+    own_import = order.children.own(KORC_DOMAIN, "domain", seen)
+    if own_import is not None and _is_former(own_import, manifests.domain_import(order, account), _BY_NAMES_ALONE):
+        return _describe(own_import)[0]
+    if domain_in_use(order, seen) == plane.domain_handle and account.domain_name != plane.admin_domain:
         return f"domain {plane.admin_domain!r}"
     return ""
 
 
-def _claimed(order: ServiceOrder, account: Account) -> tuple[str, str]:
-    """The claims of the user and of the project."""
-    return manifests.user_claim(order, account), manifests.project_claim(order, account)
-
-
-def _former_service_claim(order: ServiceOrder, catalog: Catalog, seen: Seen) -> tuple[str, ...]:
-    """The claim names of the live service."""
-    live = _resource(_own(order, manifests.entry(order, catalog).service, seen))
-    if live is None:
-        return ()
-    former = catalog.model_copy(update={"service_type": str(live.get("type")), "service_name": str(live.get("name"))})
-    return _service_claims(order, former)
-
-
-def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:
-    """The service's claim name in this release and in earlier ones."""
-    return manifests.entry(order, catalog).claim, manifests.entry(order, catalog).folded_claim
-
-
-def _former_claims(order: ServiceOrder, account: Account, seen: Seen) -> tuple[str, ...]:
-    """The claim names of the live user and project.
-
-    Their domain is that of the account's own import if they refer to it, and otherwise the plane's current admin
-    domain.
-    """
-    own = manifests.domain_name(order.ref)
-    imported = {"kind": KORC_DOMAIN, "metadata": {"name": own, "namespace": order.plane.namespace}}
-    imported_name = (_resource(_own(order, imported, seen)) or {}).get("name")
-    domain = str(imported_name) if imported_name and bound_to(order, account, seen) == own else order.plane.admin_domain
-    bodies = (manifests.user_reference(order), manifests.project(order, account))
-    live = [(body["kind"].kind, _resource(_own(order, body, seen))) for body in bodies]
-    return tuple(
-        claim_name(order.plane.key, kind, domain, str(resource.get("name") or ""))
-        for kind, resource in live
-        if resource is not None
-    )
-
-
-def _is_former(live: Child, wanted: Body, *, claims_wanted: bool = False, made_it: bool = True) -> bool:
-    """True if the child belongs to another identity than `wanted`. Names are compared as in Keystone.
-
-    claims_wanted  the order holds the wanted identity's claim, so a different name is an edit of the child
-    made_it        the order holds the live identity's claim
-    """
+def _is_former(live: Child, wanted: Body, claimed: _Claimed) -> bool:
+    """True if the child stands for another resource in Keystone than the manifest `wanted` does."""
     if live.spec.get("managementPolicy", "managed") != wanted["spec"]["managementPolicy"]:
-        return True
-    name, wanted_name = _name(live), keystone_name_key(resource_of(wanted["spec"])["name"])
-    if claims_wanted or keystone_name_key(name) == wanted_name:
+        return True  # `project.create` has changed
+    if live.kind in claimed.declared:
+        return False
+    name = _name(live)
+    wanted_key = keystone_name_key(resource_of(wanted["spec"])["name"])
+    if keystone_name_key(name) == wanted_key:
         return False
     if "import" in live.spec:
         # Its result has to differ too, because the resource may have been renamed or the filter edited.
-        found = str(live.status.resource.get("name") or "")
-        return bool(live.status.id) and keystone_name_key(found) != wanted_name
-    return made_it or not name  # a child without a name has no claim
+        name_in_keystone = str(live.status.resource.get("name") or "")
+        return bool(live.status.id) and keystone_name_key(name_in_keystone) != wanted_key
+    return claimed.live or not name  # there is no claim for a child without a name
 
 
-def _name(live: Child) -> str:
-    return str((_resource(live) or {}).get("name") or "")
+def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims: frozenset[str]) -> list[Kind]:
+    """Returns the kinds of the block's children for whose declared name the order holds a claim."""
+    if isinstance(block, Catalog):
+        return [] if claims.isdisjoint(_service_claims(order, block)) else [KORC_SERVICE]
+    kinds = []
+    if manifests.user_claim(order, block) in claims:
+        kinds.append(KORC_USER)
+    if block.project.create and manifests.project_claim(order, block) in claims:  # an import is never claimed
+        kinds.append(KORC_PROJECT)
+    return kinds
 
 
-def _described(live: Child) -> str:
-    return f"{live.kind.kind.lower()} {_name(live)!r}"
+def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Seen) -> tuple[str, ...]:
+    """Returns the Leases for the names that the block's children have now."""
+    if isinstance(block, Account):
+        domain = _live_domain(order, seen)
+        children = _user_and_project(order, seen)
+        return tuple(claim_name(order.plane.key, child.kind.kind, domain, _name(child)) for child in children)
+
+    service = order.children.own(KORC_SERVICE, "service", seen)
+    if service is None:
+        return ()
+    live = _identifying_fields(service)
+    as_it_is = block.model_copy(update={"service_type": str(live.get("type")), "service_name": str(live.get("name"))})
+    return _service_claims(order, as_it_is)
 
 
-def _own(order: ServiceOrder, body: Body, seen: Seen) -> Child | None:
-    live = seen.of(body)
-    return live if live is not None and order.marks.own(live.metadata) else None
+def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:
+    """Returns the Lease that claims the service, and the one that earlier releases used for it."""
+    entry = manifests.entry(order, catalog)
+    return entry.claim, entry.folded_claim
 
 
-def _resource(live: Child | None) -> dict[str, Any] | None:
-    """An interim name is left out, because it belongs to no identity."""
-    if live is None:
-        return None
-    interim = "resource" in live.spec and is_interim(live)
-    return {key: value for key, value in resource_of(live.spec).items() if key != "name" or not interim}
+def _live_domain(order: ServiceOrder, seen: Seen) -> str:
+    """Returns the name in Keystone of the domain that the existing user and project are in."""
+    own_import = order.children.own(KORC_DOMAIN, "domain", seen)
+    if own_import is None or domain_in_use(order, seen) != own_import.metadata.name:
+        return order.plane.admin_domain
+    return _name(own_import) or order.plane.admin_domain
 
 
-def resource_of(spec: dict[str, Any]) -> dict[str, Any]:
-    """The resource of a managed child, or the filter of an import."""
-    return spec.get("resource") or (spec.get("import") or {}).get("filter") or {}
+def _user_and_project(order: ServiceOrder, seen: Seen) -> list[Child]:
+    children = (order.children.own(KORC_USER, "user", seen), order.children.own(KORC_PROJECT, "project", seen))
+    return [child for child in children if child is not None]
 
 
-def _names(order: ServiceOrder, seen: Seen, *suffixes: str) -> frozenset[str]:
-    """The names of the order's children with these suffixes. A suffix that ends in `-` or `-v` matches as a prefix."""
-    start, marks = manifests.prefix(order.ref), order.marks
-    exact = {f"{start}{each}" for each in suffixes}
-    several = tuple(each for each in exact if each.endswith(("-", "-v")))
-    return frozenset(
-        child.metadata.name
-        for child in seen.children.values()
-        if marks.own(child.metadata) and (child.metadata.name in exact or child.metadata.name.startswith(several))
-    )
+def _identifying_fields(child: Child) -> dict[str, Any]:
+    """Returns the child's resource or filter. It omits the placeholder name under which a resource is created."""
+    fields = resource_of(child.spec)
+    if "resource" in child.spec and is_interim(child):
+        return {key: value for key, value in fields.items() if key != "name"}
+    return fields
+
+
+def _name(child: Child) -> str:
+    return str(_identifying_fields(child).get("name") or "")
+
+
+def _describe(*children: Child | None) -> list[str]:
+    """Names each existing child for a message, such as `user 'nova'`."""
+    return [f"{child.kind.kind.lower()} {_name(child)!r}" for child in children if child is not None]
+
+
+def _names(order: ServiceOrder, suffixes: tuple[str, ...], seen: Seen) -> frozenset[str]:
+    """Returns the names of the order's existing children that have one of these suffixes."""
+    whole_names = {order.children.name(suffix) for suffix in suffixes}
+    beginnings = tuple(name for name in whole_names if name.endswith(("-", "-v")))
+    own = (child.metadata.name for child in seen.children.values() if order.marks.own(child.metadata))
+    return frozenset(name for name in own if name in whole_names or name.startswith(beginnings))

@@ -1,4 +1,4 @@
-"""Names and manifests of a KeystoneService's children in the plane's namespace.
+"""Builds the names and manifests of a KeystoneService's children in the plane's namespace.
 
 A manifest is complete and deterministic, so applying it twice changes nothing. `delivery` has the manifests for
 passwords, and `sweep` lists the declared children.
@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import hashlib
 import re
+from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
@@ -19,9 +21,9 @@ from workflows.api.kinds import (
     KORC_ROLE_ASSIGNMENT,
     KORC_USER,
 )
-from workflows.api.meta import Model
 from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.children.manifests import Manifests
+from workflows.delivery.secret import delivered_name
 from workflows.keystone.catalog import Entry, Suffixes
 from workflows.keystone.manifests import imported, managed
 from workflows.logins.passwords import GENERATION, STEM
@@ -33,35 +35,39 @@ from workflows.reconcile.ownership import Marks, owners
 Body = dict[str, Any]
 
 ENDPOINT_SUFFIXES = Suffixes(plain="endpoint-{}", regional="region-ep-{}")
-"""As in CobaltCore."""
+"""CobaltCore gives its endpoints the same names, so either program can continue with the other's children."""
 
 
-class ServiceOrder(Model):
-    """The input of every manifest: the order, the uids for owner references, and the plane.
+@dataclass(frozen=True, kw_only=True)
+class ServiceOrder:
+    """The facts about a KeystoneService and its plane from which all its manifests are built.
 
-    bound  the Domain object that user or project refer to already; K-ORC never changes a reference
+    namespace_uid  empty if the worker may not read namespaces
+    domain_in_use  the name of the K-ORC Domain that the existing User or Project refers to; empty if there is none
+    inherited      the order's labels and annotations that are copied to the delivered Secret
     """
 
     ref: OrderRef
     uid: str
     namespace_uid: str = ""
     plane: ControlPlane
-    bound: str = ""
-    inherited: Inherited = Inherited()
+    domain_in_use: str = ""
+    inherited: Inherited = field(default_factory=Inherited)
     paused: bool = False
 
-    @property
+    @cached_property
     def marks(self) -> Marks:
         return marks(self.ref, self.uid)
 
-    @property
+    @cached_property
     def children(self) -> Manifests:
-        """Builds the children in the plane's namespace."""
+        """Names, builds and looks up the children in the plane's namespace."""
         return Manifests(self.marks, self.plane, _owners(self, self.plane.namespace))
 
 
 def prefix(order: OrderRef) -> str:
-    """`<name>-<8 hex>-registration-`. The hash covers `<namespace>/<name>`, because the kind lives on one cluster."""
+    """Returns the start of the children's names, such as `nova-1a2b3c4d-registration-`."""
+    # Unlike that of other kinds, the hash has no cluster, because KeystoneServices exist on only one.
     return f"{order.name}-{_short_hash(order.key)}-registration-"
 
 
@@ -70,24 +76,16 @@ def _short_hash(text: str) -> str:
 
 
 def labels(order: OrderRef) -> dict[str, str]:
-    """The two labels that identify the order's children in any namespace."""
+    """Returns the two labels that identify the order's children in any namespace."""
     stem = "c5c3.io/keystoneservice"
     return {f"{stem}-name": order.name, f"{stem}-namespace": order.namespace}
 
 
 def marks(order: OrderRef, uid: str) -> Marks:
-    """The marks of the order's children.
-
-    The consumer name has no prefix, and only the ExternalSecret of that name counts as a child. External Secrets copies
-    its labels to the Secret and removes the Secret itself.
-    """
-    also = ((EXTERNAL_SECRET, f"{order.name}-credentials"),)
+    """Returns the labels and names by which an object is recognised as a child of the order."""
+    # The delivered Secret has this name and these labels too. It is no child, because External Secrets removes it.
+    also = ((EXTERNAL_SECRET, delivered_name(order)),)
     return Marks(labels=labels(order), prefix=prefix(order), also=also, owner=uid)
-
-
-def password_prefix(order: OrderRef) -> str:
-    """The name of a password Secret without its generation."""
-    return f"{prefix(order)}{STEM}"
 
 
 def metadata(order: ServiceOrder, name: str, namespace: str, annotations: dict[str, str] | None = None) -> Body:
@@ -100,9 +98,9 @@ def metadata(order: ServiceOrder, name: str, namespace: str, annotations: dict[s
 
 
 def _owners(order: ServiceOrder, namespace: str) -> list[Body]:
-    """Only children beside the order have owner references, which cannot cross namespaces."""
-    beside = namespace == order.ref.namespace
-    return owners("KeystoneService", namespace, order.ref.name, order.uid, order.namespace_uid) if beside else []
+    if namespace != order.ref.namespace:
+        return []  # an owner reference cannot cross namespaces
+    return owners("KeystoneService", namespace, order.ref.name, order.uid, order.namespace_uid)
 
 
 def entry(order: ServiceOrder, catalog: Catalog) -> Entry:
@@ -117,34 +115,33 @@ def entry(order: ServiceOrder, catalog: Catalog) -> Entry:
 
 
 def domain(order: ServiceOrder, account: Account) -> Body | None:
-    """The import of the account's domain; None if the plane's import of its admin domain is used."""
-    own = domain_name(order.ref)
-    if domain_handle(order, account) != own:
+    """Builds the order's own import of its domain. None if the account uses the plane's import of the admin domain."""
+    if domain_handle(order, account) != order.children.name("domain"):
         return None
+    return domain_import(order, account)
+
+
+def domain_import(order: ServiceOrder, account: Account) -> Body:
     return imported(order.children, KORC_DOMAIN, "domain", {"name": account.effective_domain(order.plane)})
 
 
 def domain_handle(order: ServiceOrder, account: Account) -> str:
-    """The Domain object for project and user. An existing reference takes precedence.
-
-    Names are compared exactly. Keystone may treat two spellings as one domain, but a redundant import is harmless.
-    """
-    same = account.effective_domain(order.plane) == order.plane.admin_domain
-    return order.bound or (order.plane.domain_handle if same else domain_name(order.ref))
-
-
-def domain_name(order: OrderRef) -> str:
-    """The order's own Domain import."""
-    return f"{prefix(order)}domain"
+    """Returns the name of the K-ORC Domain that the Project and the User refer to."""
+    if order.domain_in_use:
+        return order.domain_in_use  # K-ORC never changes a reference
+    # Keystone may treat another spelling as the same domain, but a redundant import is harmless.
+    if account.effective_domain(order.plane) == order.plane.admin_domain:
+        return order.plane.domain_handle
+    return order.children.name("domain")
 
 
 def project_probe(order: ServiceOrder, account: Account) -> Body:
-    """Only for a project that is to be created."""
+    """Builds the import that shows whether the name of a project that is to be created is taken."""
     return imported(order.children, KORC_PROJECT, "project-probe", _project(order, account))
 
 
 def project(order: ServiceOrder, account: Account) -> Body:
-    """The managed Project, or the import of a referenced project, which is never deleted."""
+    """Builds a managed Project for `create: true`. Otherwise it builds an import, which never deletes the project."""
     if account.project.create:
         return managed(order.children, KORC_PROJECT, "project", _project(order, account))
     return imported(order.children, KORC_PROJECT, "project", _project(order, account))
@@ -155,57 +152,63 @@ def user_probe(order: ServiceOrder, account: Account) -> Body:
 
 
 def user_reference(order: ServiceOrder) -> Body:
-    """Identifies the managed User, whatever its password."""
+    """Builds the User's manifest without a spec, which is enough to read or look up the object."""
     return order.children.child(KORC_USER, "user")
 
 
-def user(order: ServiceOrder, account: Account, generation: int, mark: str | None) -> Body:
-    """The managed User with this generation's password.
+def user(order: ServiceOrder, account: Account, generation: int, annotation: str | None) -> Body:
+    """Builds the managed User with this generation's password.
 
-    mark  the value of the generation annotation; None leaves the annotation to its last writer
+    annotation  the value for `passwords.GENERATION`; with None, the manifest does not set it
     """
     resource = {
         **_user(order, account),
-        "defaultProjectRef": f"{prefix(order.ref)}project",
-        "passwordRef": f"{password_prefix(order.ref)}{generation}",
+        "defaultProjectRef": order.children.name("project"),
+        "passwordRef": order.children.name(f"{STEM}{generation}"),
     }
-    return managed(order.children, KORC_USER, "user", resource, {} if mark is None else {GENERATION: mark})
+    annotations = {} if annotation is None else {GENERATION: annotation}
+    return managed(order.children, KORC_USER, "user", resource, annotations)
 
 
 def user_claim(order: ServiceOrder, account: Account) -> str:
-    """The Lease that claims this user."""
+    """Returns the name of the Lease that claims the user's name. A KeystoneUser of that name competes for it."""
     name = account.effective_user(order.ref.name)
     return claim_name(order.plane.key, "User", account.effective_domain(order.plane), name)
 
 
 def project_claim(order: ServiceOrder, account: Account) -> str:
-    """The Lease that claims a created project. A KeystoneProject of the same name competes for it."""
+    """Returns the name of the Lease that claims the project's name. A KeystoneProject of that name competes for it."""
     return claim_name(order.plane.key, "Project", account.effective_domain(order.plane), account.project.name)
 
 
 def roles(account: Account) -> tuple[str, ...]:
-    """The roles to bind. Of several spellings that Keystone treats as one role, the first is used."""
-    first: dict[str, str] = {}
+    """Returns the roles to bind, without duplicates: of `Member` and `member`, only the first."""
+    first_spellings: dict[str, str] = {}
     for role in account.roles:
-        first.setdefault(keystone_name_key(role), role)
-    return tuple(first.values())
+        first_spellings.setdefault(keystone_name_key(role), role)
+    return tuple(first_spellings.values())
 
 
 def role_slug(role: str) -> str:
-    """Identifies the role in object names, in at most 25 bytes."""
+    """Returns the role's part of an object name, such as `member-e31ab643`. It has at most 25 bytes."""
     base = re.sub("[^a-z0-9]+", "-", role.lower()).strip("-")[:16]
     return f"{base}-{_short_hash(role)}"
 
 
 def role_import(order: ServiceOrder, role: str) -> Body:
-    """Roles are global, so the filter has no domain. Imports are not shared, so no order deletes another's."""
+    """Builds the import of a global role. Each order has its own, so that no order deletes one that another needs."""
     return imported(order.children, KORC_ROLE, f"role-{role_slug(role)}", {"name": role})
 
 
 def assignment(order: ServiceOrder, role: str) -> Body:
-    start, slug = prefix(order.ref), role_slug(role)
-    resource = {"roleRef": f"{start}role-{slug}", "userRef": f"{start}user", "projectRef": f"{start}project"}
-    return managed(order.children, KORC_ROLE_ASSIGNMENT, f"assign-{slug}", resource)
+    children = order.children
+    slug = role_slug(role)
+    resource = {
+        "roleRef": children.name(f"role-{slug}"),
+        "userRef": children.name("user"),
+        "projectRef": children.name("project"),
+    }
+    return managed(children, KORC_ROLE_ASSIGNMENT, f"assign-{slug}", resource)
 
 
 def _project(order: ServiceOrder, account: Account) -> Body:

@@ -1,105 +1,111 @@
-"""Decides which generation of its password an account is to have.
+"""Decides which generation of its password an account is to have. `workflows.logins.schedule` says when one is due.
 
-A new password ends the old one at once. So a rotation waits until the new password can be delivered.
+A new password ends the old one at once. So a rotation waits until the new password can be delivered. The last test of
+that is the *preflight*: External Secrets has to fetch the current password from OpenBao once more.
+`workflows.delivery.external_secrets` explains how that fetch is requested and recognised.
 """
 
 from __future__ import annotations
 
-from enum import Enum
+from dataclasses import dataclass, replace
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER
-from workflows.api.meta import Model
+from workflows.api.meta import is_true
 from workflows.api.orders.keystoneservice import Account, AccountStatus
-from workflows.children.state import ChildState, applies, blocking
-from workflows.keystoneservice import delivery, rotation
+from workflows.children.state import blocking
+from workflows.delivery.external_secrets import preflight, ready_detail
+from workflows.keystoneservice import delivery, reasons, rotation
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.keystoneservice.preflight import decide_preflight
 from workflows.keystoneservice.roles import decide_roles
 from workflows.logins import passwords
-from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen, mention
+from workflows.logins.schedule import RotationCause, rotation_cause
+from workflows.reconcile.decision import Decision, Write, annotate
+from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.verdict import not_ready
+
+_RETRY_SECONDS = 5
+"""Shorter than the poll interval, so each poll repeats a failed fetch. External Secrets would back off for minutes."""
+_NOT_FETCHED = " (External Secrets has not fetched yet)"
 
 
-class Password(Model):
-    """The wanted password generation, and the value for the managed User's annotation (`mark`).
+@dataclass(frozen=True, kw_only=True)
+class WantedPassword:
+    """The password that the User is to refer to.
 
-    delayed    a rotation is due, and waits
-    preflight  the unfinished test of the delivery for which it waits
-    obstacle   why a scheduled rotation waits, while the account stays Ready
+    annotation  the value for the User's annotation `passwords.GENERATION`
+    cause       why a new password is needed, whether or not it can be made now
+    delayed     a new password is needed, but has to wait, so `generation` is still the current one
+    preflight   the condition and the writes while it waits for the preflight
+    obstacle    the message while a scheduled rotation waits for an immutable Secret. The account stays Ready
     """
 
     generation: int
-    mark: str
+    annotation: str
+    cause: RotationCause = RotationCause.NONE
     delayed: bool = False
     preflight: Decision | None = None
     obstacle: str = ""
 
 
-class Cause(Enum):
-    """Why an account needs a new password."""
-
-    NONE = "it needs none"
-    REQUESTED = "the User's annotation was emptied"
-    UNUSABLE = "the applied password is lost, or may never have been set"
-    SCHEDULED = "the schedule's time has come"
-
-
 def wanted_password(
-    order: ServiceOrder, account: Account, live: AccountStatus, seen: Seen, *, sweeping: bool
-) -> Password:
-    """The User's current generation, or the next one if a rotation is due and its password could be delivered."""
+    order: ServiceOrder, account: Account, status: AccountStatus, seen: Seen, *, sweeping: bool
+) -> WantedPassword:
+    """Returns the User's current generation, or the next one if it is needed and could be delivered.
+
+    sweeping  undeclared children are still being removed
+    """
     user = order.children.own(KORC_USER, "user", seen)
     if user is None:
-        return Password(generation=1, mark="1")
-    cause = _cause(order, account, live, user, seen)
-    if cause is Cause.NONE:
-        return _current_password(user)
+        return WantedPassword(generation=1, annotation="1")
 
-    delayed = _current_password(user).model_copy(update={"delayed": True})
-    if sweeping or blocking(decide_roles(order, account, seen)):
-        return delayed
-    if cause is Cause.SCHEDULED and (obstacle := _immutable_secret(order, account, seen)):
-        return delayed.model_copy(update={"obstacle": obstacle})
-    if preflight := decide_preflight(order, user, delayed.generation, seen):
-        return delayed.model_copy(update={"preflight": preflight})
-    return _next_password(user)
-
-
-def reported_password(
-    order: ServiceOrder, account: Account, live: AccountStatus, wanted: Password, state: ChildState, seen: Seen
-) -> Password:
-    """A scheduled generation is reported only with the write to the User, because it is no longer due afterwards."""
-    user = order.children.own(KORC_USER, "user", seen)
-    if user is not None and not applies(state) and _cause(order, account, live, user, seen) is Cause.SCHEDULED:
-        return _current_password(user)
-    return wanted
-
-
-def _cause(order: ServiceOrder, account: Account, live: AccountStatus, user: Child, seen: Seen) -> Cause:
-    if not passwords.applied_password(user):
-        return Cause.NONE  # K-ORC may only record the first password that it reads
-    if user.metadata.annotations.get(passwords.GENERATION) == "":
-        return Cause.REQUESTED
-    if passwords.unusable(order.children, user, delivery.consumer(order.ref), seen):
-        return Cause.UNUSABLE
-    if rotation.due(order, account, live, user, seen.now):
-        return Cause.SCHEDULED
-    return Cause.NONE
-
-
-def _current_password(user: Child) -> Password:
-    """Keeps the User's annotation as it is, because an emptied one is a request that has not been served."""
     generation = passwords.generation_of(user)
-    return Password(generation=generation, mark=user.metadata.annotations.get(passwords.GENERATION, str(generation)))
+    cause = rotation_cause(
+        order.children,
+        user,
+        delivery.consumer(order.ref),
+        seen,
+        requested=is_requested(user),
+        scheduled=rotation.is_due(order, account, status, user, seen.now),
+    )
+    # The annotation stays as it is, because an emptied one is a request that has yet to be served.
+    annotation = user.metadata.annotations.get(passwords.GENERATION, str(generation))
+    current = WantedPassword(generation=generation, annotation=annotation, cause=cause)
+    if cause is RotationCause.NONE:
+        return current
+
+    if sweeping or blocking(decide_roles(order, account, seen)):  # the delivery's step would be skipped
+        return replace(current, delayed=True)
+    obstacle = _describe_immutable_secret(order, account, seen) if cause is RotationCause.SCHEDULED else ""
+    if obstacle:
+        return replace(current, delayed=True, obstacle=obstacle)
+    if unfinished := _decide_preflight(order, user, seen):
+        return replace(current, delayed=True, preflight=unfinished)
+    return WantedPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
 
 
-def _next_password(user: Child) -> Password:
-    generation = passwords.generation_of(user) + 1
-    return Password(generation=generation, mark=str(generation))
+def is_requested(user: Child) -> bool:
+    """True if the User's annotation was emptied, which is how a person or `rotate` asks for a new password."""
+    return user.metadata.annotations.get(passwords.GENERATION) == ""
 
 
-def _immutable_secret(order: ServiceOrder, account: Account, seen: Seen) -> str:
+def preflight_objects(order: ServiceOrder, generation: int) -> tuple[Body, ...]:
+    """Returns the objects that the step has to read before it replaces this generation's password."""
+    return (
+        delivery.password_secret(order, generation),
+        *delivery.transfers(order.ref),
+        delivery.consumer(order.ref),
+        delivery.source_secret(order),
+    )
+
+
+def fetch_has_failed(order: ServiceOrder, seen: Seen) -> bool:
+    """True if the ExternalSecret was read and is not Ready."""
+    external = seen.of(delivery.external_reference(order.ref))
+    return external is not None and not is_true(external.status.conditions, "Ready")
+
+
+def _describe_immutable_secret(order: ServiceOrder, account: Account, seen: Seen) -> str:
     """Names a Secret of the delivery that cannot take another password. Empty if there is none."""
     if not account.delivers_password:
         return ""
@@ -108,3 +114,53 @@ def _immutable_secret(order: ServiceOrder, account: Account, seen: Seen) -> str:
         if secret is not None and secret.immutable:
             return f"The scheduled password rotation waits, because {mention(body)} is immutable. Delete that Secret."
     return ""
+
+
+def _decide_preflight(order: ServiceOrder, user: Child, seen: Seen) -> Decision | None:
+    """Returns the wait for the preflight. None if it has passed, or if no working login could be lost."""
+    current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
+    if current is None or passwords.has_expired(user, seen.now):
+        return None
+    if passwords.is_unusable(order.children, user, delivery.consumer(order.ref), seen):
+        return None
+
+    fetch = delivery.external_reference(order.ref)
+    if not seen.has_read(fetch):  # the request arrived during this step, and causes another reconciliation
+        return _wait(fetch, "")
+    external = seen.of(fetch)
+    if external is None or not order.marks.own(external.metadata):
+        return None
+    delivered = seen.of(delivery.consumer(order.ref))
+    if delivered is None or delivered.data.get("password") != current.data.get("password"):
+        return None  # clients do not have the current password anyway
+
+    check = preflight(fetch, external, passwords.subject_of(user), seen.now)
+    if check.age is None:  # it has not been requested yet
+        return _wait(fetch, _NOT_FETCHED, check.request)
+    if fetch_has_failed(order, seen):
+        if check.age < _RETRY_SECONDS:
+            return _wait(fetch, ready_detail(external))
+        return _wait(fetch, ready_detail(external), *_push_again(order, seen), check.request)
+    if check.pending:
+        return _wait(fetch, _NOT_FETCHED, linger=True)
+    if not check.passed:  # its result is too old
+        return _wait(fetch, _NOT_FETCHED, check.request)
+    return None
+
+
+def _push_again(order: ServiceOrder, seen: Seen) -> tuple[Write, ...]:
+    """Makes External Secrets repeat the push, because a fetch also fails if OpenBao has lost its copy."""
+    push = delivery.push_reference(order.ref)
+    pushed = seen.of(push)
+    if pushed is None or not order.marks.own(pushed.metadata):
+        return ()
+    return (annotate(push, delivery.PUSH_AGAIN, str(int(seen.now.timestamp()))),)
+
+
+def _wait(fetch: Body, detail: str, *writes: Write, linger: bool = False) -> Decision:
+    message = (
+        f"The rotation waits until {mention(fetch)} has fetched from OpenBao again{detail}."
+        " The old password stays valid until then."
+    )
+    verdict = not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message)
+    return Decision(verdict=verdict, writes=writes, linger=linger)

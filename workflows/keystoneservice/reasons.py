@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from workflows.keystone import child
+
 CATALOG_READY = "CatalogReady"
 ACCOUNT_READY = "AccountReady"
 
 # Either block
 NAMESPACE_NOT_ALLOWED = "NamespaceNotAllowed"
-PROBING = "ProbingForCollision"
+PROBING = child.PROBING
 
 # CatalogReady
 CATALOG_NOT_DECLARED = "CatalogNotDeclared"

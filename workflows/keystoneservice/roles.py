@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from workflows.api.child import Child
 from workflows.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
 from workflows.api.orders.keystoneservice import Account
 from workflows.children.state import ChildState, Phase
@@ -19,50 +20,65 @@ from workflows.reconcile.ownership import Marks
 
 
 def decide_roles(order: ServiceOrder, account: Account, seen: Seen) -> list[ChildState]:
-    """The states of each role's import and assignment."""
-    marks, states = order.children.marks, list[ChildState]()
+    """Returns the states of each role's import and assignment."""
     if account.roles and KORC_ROLE_ASSIGNMENT in seen.unserved:
         message = f"{', '.join(map(repr, account.roles))} {UNSERVED}, or declare no roles."
         return [ChildState(phase=Phase.REFUSED, message=message)]
-    joins = {"userID": manifests.user_reference(order), "projectID": manifests.project(order, account)}
+
+    marks = order.marks
+    user_and_project = {"userID": manifests.user_reference(order), "projectID": manifests.project(order, account)}
+    states: list[ChildState] = []
     for role in manifests.roles(account):
-        imported, assigned = manifests.role_import(order, role), manifests.assignment(order, role)
-        assignment = (
-            _respelled(role, assigned, marks, seen)
-            or _after_revocations(assigned, marks, seen)
-            or decide_child(assigned, marks, seen, {**joins, "roleID": imported})
+        role_import = manifests.role_import(order, role)
+        assignment = manifests.assignment(order, role)
+        state = (
+            _wait_for_other_spelling(role, assignment, marks, seen)
+            or _wait_for_revocations(assignment, marks, seen)
+            or decide_child(assignment, marks, seen, {**user_and_project, "roleID": role_import})
         )
-        states += decide_binding(imported, assigned, assignment, marks, seen)
+        states += decide_binding(role_import, assignment, state, marks, seen)
     return states
 
 
-def _after_revocations(assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """Delays a new assignment, because the search of a revocation could find it and would revoke it."""
-    pending = [each.name for each in revocations(marks, seen) if each.kind == KORC_ROLE_ASSIGNMENT]
-    if not pending or seen.of(assigned) is not None:
+def _wait_for_revocations(assignment: Body, marks: Marks, seen: Seen) -> ChildState | None:
+    """Delays a new assignment while another is being revoked, because that revocation could find and revoke it too."""
+    if seen.of(assignment) is not None:
         return None
-    return ChildState(phase=Phase.WAITING, message=f"It is bound once {KORC_ROLE_ASSIGNMENT} {pending[0]} is revoked.")
+    for revocation in revocations(marks, seen):
+        if revocation.kind == KORC_ROLE_ASSIGNMENT:
+            message = f"It is bound once {KORC_ROLE_ASSIGNMENT} {revocation.name} is revoked."
+            return ChildState(phase=Phase.WAITING, message=message)
+    return None
 
 
-def _respelled(role: str, assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """Waits until an assignment of the same role under a former spelling is gone.
+def _wait_for_other_spelling(role: str, assignment: Body, marks: Marks, seen: Seen) -> ChildState | None:
+    """Waits until an assignment of the same role in a former spelling is gone, such as `Member` for `member`.
 
     K-ORC revokes the role when that assignment is deleted, even if another assignment grants it.
     """
-    namespace, name = assigned["metadata"]["namespace"], assigned["metadata"]["name"]
+    namespace = assignment["metadata"]["namespace"]
     for other in seen.of_kind(KORC_ROLE_ASSIGNMENT):
-        if other.metadata.name == name or not marks.own(other.metadata):
+        if other.metadata.name == assignment["metadata"]["name"] or not marks.own(other.metadata):
             continue
         if not could_make(other, marks.prefix):
             continue  # it binds the role on another scope or for another actor, and stays
-        binds = other.spec.get("resource") or {}
-        imported = seen.children.get(Key(KORC_ROLE, namespace, str(binds.get("roleRef"))))
-        spelling = resource_of(imported.spec).get("name") if imported else None
-        if spelling and keystone_name_key(str(spelling)) == keystone_name_key(role):
-            message = (
-                f"{KORC_ROLE_ASSIGNMENT} {namespace}/{other.metadata.name} binds it as {spelling!r} and is taken back"
-                " first."
-            )
-            writes = (write(Act.DELETE, assigned),) if seen.of(assigned) else ()
-            return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=other)
+        spelling = _role_of(other, namespace, seen)
+        if not spelling or keystone_name_key(spelling) != keystone_name_key(role):
+            continue
+        message = (
+            f"{KORC_ROLE_ASSIGNMENT} {namespace}/{other.metadata.name} binds it as {spelling!r} and is taken back"
+            " first."
+        )
+        # If the new assignment exists already, it would lose its role unnoticed. It is made again afterwards.
+        writes = (write(Act.DELETE, assignment),) if seen.of(assignment) else ()
+        return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=other)
     return None
+
+
+def _role_of(assignment: Child, namespace: str, seen: Seen) -> str:
+    """Returns the name of the role that a RoleAssignment binds. Empty if its Role import is missing."""
+    role_ref = resource_of(assignment.spec).get("roleRef")
+    role_import = seen.children.get(Key(KORC_ROLE, namespace, str(role_ref)))
+    if role_import is None:
+        return ""
+    return str(resource_of(role_import.spec).get("name") or "")

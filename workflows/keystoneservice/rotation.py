@@ -1,4 +1,8 @@
-"""The schedule of an account's password, and the account's input for `workflows.logins.credentials`."""
+"""Translates an account's spec and status for the shared rules of rotation.
+
+An account delivers its password, or an application credential. In the second case the password is *hidden*: only K-ORC
+uses it, to make the credentials. `workflows.logins` has the rules for both.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from workflows.declaration.references import Spec
 from workflows.declaration.steps import NextRotation
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.logins import passwords
+from workflows.logins import passwords, schedule
 from workflows.logins.condition import Reporting
 from workflows.logins.generations import Series
 from workflows.reconcile.naming import keystone_name_key
@@ -34,48 +38,54 @@ REPORTING = Reporting(
 )
 
 
-def scheduled_from(order: ServiceOrder, account: Account, live: AccountStatus, now: datetime) -> datetime | None:
-    """The start of the first interval of an account that existed before its schedule.
-
-    It lies in the past by a share of the interval that depends on the order, so an upgrade does not rotate all at once.
-    """
+def scheduled_from(order: ServiceOrder, account: Account, status: AccountStatus, now: datetime) -> datetime | None:
+    """Returns the time from which the first interval counts, for an account that existed before it had a schedule."""
     interval = account.password_schedule.interval
-    if not interval or not live.password_generation:
+    if not interval or not status.password_generation:
         return None
-    return live.scheduled_from if live.next_password_rotation else now - interval * share(order.uid)
+    if status.next_password_rotation:  # the schedule is running already
+        return status.scheduled_from
+    # Each order starts at another point of the interval, so that many accounts do not all rotate at once.
+    return now - interval * share(order.uid)
 
 
 def next_rotation(account: Account, status: AccountStatus, user: Child) -> datetime | None:
-    """The schedule's time, or earlier if Keystone lets the password expire. A hidden password needs no schedule."""
-    rotated = status.last_password_rotation
-    last = datetime.fromisoformat(rotated) if rotated else user.metadata.creation_timestamp
-    times = [account.password_schedule.after(status.scheduled_from or last)]
-    if account.schedule.interval or not account.delivers_password:
-        times.append(passwords.before_expiry(user, last))
-    return min(filter(None, times), default=None)
+    """Returns the time at which the password is to be replaced, or None if it stays."""
+    if status.last_password_rotation:
+        set_at: datetime | None = datetime.fromisoformat(status.last_password_rotation)
+    else:
+        set_at = user.metadata.creation_timestamp
+    if not account.delivers_password:  # a hidden password has no schedule, but must not expire
+        return schedule.before_expiry(user, set_at)
+    return schedule.next_rotation(account.schedule, user, set_at, status.scheduled_from)
 
 
-def due(order: ServiceOrder, account: Account, live: AccountStatus, user: Child, now: datetime) -> bool:
-    """True if the schedule wants a new password. The times of a status that lags behind the User do not count."""
-    current, at = passwords.generation_of(user), next_rotation(account, live, user)
-    settled = live.password_generation == current and passwords.is_applied(order.children, user, current)
-    return settled and not order.paused and bool(live.next_password_rotation) and at is not None and at <= now
+def is_due(order: ServiceOrder, account: Account, status: AccountStatus, user: Child, now: datetime) -> bool:
+    """True if the time of the password's next rotation has come."""
+    if order.paused:
+        return False
+    if not status.next_password_rotation:
+        return False  # a schedule that was just turned on first gets its start from `scheduled_from`
+    at = next_rotation(account, status, user)
+    return schedule.is_due(order.children, user, at, status.password_generation, now)
 
 
 def has_credentials(inputs: StepInput) -> bool:
     """True if the account declares application credentials, or still has some."""
-    declared, status = (each.get("account") or {} for each in (inputs.order.spec, inputs.order.status))
-    return declared.get("credentialType") == "ApplicationCredential" or "applicationCredential" in status
+    reported = inputs.order.status.get("account") or {}
+    return _declares_credentials(inputs.order.spec) or "applicationCredential" in reported
 
 
 def series(order: ServiceOrder, account: Account, status: AccountStatus) -> Series:
-    """Keystone fixes a credential's roles at its creation, so other roles need another credential."""
+    """Describes the application credentials that the account is to have."""
+    # Keystone fixes a credential's roles at its creation. They are part of the scope, so other roles replace it.
+    roles = sorted(map(keystone_name_key, manifests.roles(account)))
     return Series(
         children=order.children,
         title=f"{order.ref.kind} {order.ref.key}",
         holder=f"user {account.effective_user(order.ref.name)!r} on project {account.project.name!r}",
         user_ref=order.children.name("user"),
-        scope=(status.user_id, status.project_id, *sorted(map(keystone_name_key, manifests.roles(account)))),
+        scope=(status.user_id, status.project_id, *roles),
         delivered=delivery.consumer(order.ref),
         schedule=account.schedule,
         paused=order.paused,
@@ -83,23 +93,33 @@ def series(order: ServiceOrder, account: Account, status: AccountStatus) -> Seri
 
 
 def live_credential(spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
-    """The credential that the account delivers. Generations begin again with a new account, or another type."""
+    """Tells `rotate` which password or application credential the account delivers.
+
+    The result has an id too, because generations begin again with a new account, or with another `credentialType`.
+    """
     account = AccountStatus.model_validate(status.get("account") or {})
-    if (spec.get("account") or {}).get("credentialType") == "ApplicationCredential":
+    if _declares_credentials(spec):
         credential = account.application_credential or CredentialStatus()
         return replace(credential.live(), id=credential.id or "")
+
     generation = account.password_generation or 0
     # The status has a generation before Keystone has it, and keeps application credentials until they are revoked.
     is_applied = any(
-        each.get("type") == reasons.ACCOUNT_READY and each.get("status") == "True"
-        for each in status.get("conditions") or ()
+        condition.get("type") == reasons.ACCOUNT_READY and condition.get("status") == "True"
+        for condition in status.get("conditions") or ()
     )
-    has_ended = is_applied and account.application_credential is None
-    revoked = generation - 1 if has_ended else 0
+    older_logins_ended = is_applied and account.application_credential is None
+    revoked = generation - 1 if older_logins_ended else 0
     return LiveCredential(generation=generation, id=account.user_id, revoked=revoked, caveat=passwords.SURVIVORS)
 
 
 def announced(_spec: Spec, status: Mapping[str, Any]) -> NextRotation:
+    """Returns the times in the status at which the password and the application credential are rotated next."""
     account = status.get("account") or {}
     credential = account.get("applicationCredential") or {}
     return NextRotation((account.get("nextPasswordRotation"), credential.get("nextRotation")))
+
+
+def _declares_credentials(spec: Spec) -> bool:
+    account = spec.get("account") or {}
+    return bool(account.get("credentialType") == "ApplicationCredential")

@@ -34,12 +34,12 @@ _SUFFIXES = {
 
 
 def children(marks: Marks, seen: Seen) -> list[Child]:
-    """The order's children that the product could not have made."""
+    """Returns the children with the order's labels that this product could not have made."""
     return unknown_children(marks, seen, lambda child: could_make(child, marks.prefix))
 
 
 def could_make(child: Child, prefix: str) -> bool:
-    """True if some spec leads to a child with this name and these references."""
+    """True if this product makes a child with this name and these references, for some spec."""
     suffix = child.metadata.name.removeprefix(prefix)
     resource = child.spec.get("resource") or {}
     if child.kind not in _SUFFIXES:
@@ -59,12 +59,14 @@ def could_make(child: Child, prefix: str) -> bool:
 
 
 def describe_limits(catalog: Catalog | None) -> str:
+    """Returns the remark that `registeredLimits` has no effect. Empty if the spec has none."""
     if catalog is None or not catalog.registered_limits:
         return ""
     return "spec.catalog.registeredLimits is not served, so no limit is registered, changed or removed."
 
 
 def describe_system_roles(account: Account) -> str:
+    """Returns the remark that `systemRoles` has no effect. Empty if the spec has none."""
     if not account.system_roles:
         return ""
     return "spec.account.systemRoles is not served, so no role on the system is granted or revoked."

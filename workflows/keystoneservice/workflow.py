@@ -8,7 +8,7 @@ from workflows.run.rotating import Rotating
 
 with workflow.unsafe.imports_passed_through():
     from workflows.declaration.steps import Step
-    from workflows.keystoneservice import gates, reasons
+    from workflows.keystoneservice import legacy, reasons
     from workflows.keystoneservice.kind import KIND
     from workflows.reconcile import payloads
     from workflows.reconcile.verdict import Outcome, Verdict
@@ -28,16 +28,13 @@ class KeystoneService(Rotating):
         await self.reconcile_loop()
 
     async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
-        """Histories without the patch have no activity for an undeclared block whose children are gone."""
-        order = inputs.order
-        undeclared = step.condition.undeclared(order.spec)
-        swept = undeclared and all(gates.swept(order.status, order.generation, block) for block in undeclared.fields)
-        if undeclared and swept and not workflow.patched("every-block-is-looked-at"):
-            return undeclared
+        outcome = legacy.outcome_without_activity(step, inputs.order)
+        if outcome is not None and not workflow.patched("every-block-is-looked-at"):
+            return outcome  # an earlier release's history is being replayed
         return await super().execute(step, inputs)
 
     def credential_verdicts(self) -> tuple[Verdict, ...]:
-        return tuple(each for each in self.result.verdicts if each.type == reasons.ACCOUNT_READY)
+        return tuple(verdict for verdict in self.result.verdicts if verdict.type == reasons.ACCOUNT_READY)
 
     def no_credential(self) -> str:
         if not self.order.spec.get("account"):

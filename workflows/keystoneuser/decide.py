@@ -14,9 +14,10 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, applies, blocking
 from workflows.delivery.secret import delivered_reference
 from workflows.keystone import adoption, korc, probing, provisioning
-from workflows.keystone.child import blocked
+from workflows.keystone.child import blocked, reasons_by_phase
 from workflows.keystoneuser import manifests, reasons, schedule
 from workflows.logins import passwords
+from workflows.logins.schedule import next_rotation
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body, Seen
@@ -27,21 +28,17 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 RESERVED = (*BUILT_IN_SERVICES, "neutron-nova", "hypervisor-operator")
 """The users that the plane creates itself, whether or not their service is enabled."""
 
-_REASONS = {
-    Phase.REFUSED: reasons.ERROR,
-    Phase.COLLISION: reasons.COLLISION,
-    Phase.PROBING: reasons.PROBING,
-    Phase.FAILED: reasons.FAILED,
-    Phase.WAITING: reasons.WAITING,
-}
+_REASONS = reasons_by_phase(
+    error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
+)
 
-Delays = Callable[[Child, Seen], schedule.Delay | None]
-"""The obstacle to a due rotation of this User's password."""
+FindDelay = Callable[[Child, Seen], schedule.Delay | None]
+"""Returns what a scheduled rotation of this User's password has to wait for, or None."""
 
 
 @dataclass(frozen=True)
 class UserOrder:
-    """A step's input, parsed."""
+    """A KeystoneUser with its parsed spec and status."""
 
     inputs: StepInput
 
@@ -65,26 +62,26 @@ class UserOrder:
     def delivered(self) -> Body:
         return delivered_reference(self.inputs.ref)
 
-    def lowest(self, seen: Seen) -> int:
-        return schedule.lowest(self.children, self.spec, self.status, self.delivered, seen)
-
-    def due(self, seen: Seen) -> bool:
+    def wanted(self, seen: Seen) -> schedule.Wanted:
+        """Returns the generation of the password that the User is to have."""
+        wanted = schedule.wanted_generation(self.children, self.spec, self.status, self.delivered, seen)
         if self.inputs.order.paused:
-            return False
-        return schedule.due(self.children, self.spec, self.status, self.delivered, seen)
+            return schedule.Wanted(wanted.lowest, is_due=False)
+        return wanted
 
 
-def reserved(order: UserOrder) -> Verdict | None:
+def check_not_reserved(order: UserOrder) -> Verdict | None:
     """Refuses the plane's own users, in any spelling that Keystone treats as equal."""
     plane = order.children.plane
     if keystone_name_key(order.name) not in map(keystone_name_key, (plane.admin_user, *RESERVED)):
         return None
-    remedy = (
-        "This order has made the user, and deleting the order would delete it: give the plane's"
-        " spec.korc.adminCredential another userName first."
-        if order.status.user_id
-        else "Delete this order and create one with another userName."
-    )
+    if order.status.user_id:
+        remedy = (
+            "This order has made the user, and deleting the order would delete it: give the plane's"
+            " spec.korc.adminCredential another userName first."
+        )
+    else:
+        remedy = "Delete this order and create one with another userName."
     message = (
         f"User {order.name!r} in domain {plane.admin_domain!r} is reserved by ControlPlane {plane.key}, as its admin"
         f" identity or as a built-in service account. {remedy}"
@@ -92,36 +89,33 @@ def reserved(order: UserOrder) -> Verdict | None:
     return not_ready(reasons.USER_READY, reasons.COLLISION, message, REFRESH_SECONDS)
 
 
-def decide(order: UserOrder, delays: Delays, seen: Seen) -> Decision:
-    """The order's condition, status and next writes."""
+def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
+    """Returns the order's condition, its new status and the next writes."""
     children = order.children
     live = children.own(KORC_USER, "user", seen)
-    wanted = order.lowest(seen)
+    generation, is_due = order.wanted(seen)
     delay = None
-    if live is not None and order.due(seen):
-        delay = delays(live, seen)
+    if live is not None and is_due:
+        delay = find_delay(live, seen)
         if delay is None:
-            wanted += 1
+            generation += 1
 
-    user = provisioning.decide_probed(order.inputs.ref, _user(order, wanted), seen)
-    applied = passwords.decide_applied(children, wanted, live, seen.now)
+    user = provisioning.decide_probed(order.inputs.ref, _user(order, generation), seen)
+    applied = passwords.decide_applied(children, generation, live, seen.now)
     secret = ChildState(phase=Phase.READY)
-    if applies(user) or (live is not None and not applied.ready):
-        secret = passwords.decide_secret(children, wanted, live, seen)
+    if passwords.needs_secret(user, live, applied):
+        secret = passwords.decide_secret(children, generation, live, seen)
 
     writes = secret.writes
     if secret.ready or not applies(user):  # the User refers only to a password that exists
         writes += user.writes
     if delay:
         writes += delay.writes
-    if applied.ready or seen.of(children.child(KORC_USER, "user")) is None:
-        writes += passwords.superseded(children, wanted, seen)
-    if applied.ready and user.ready:
-        writes += passwords.accepted(children, wanted, order.delivered, seen)
+    writes += passwords.tidy_secrets(children, generation, user, applied, order.delivered, seen)
 
     status = _status(order, live, seen)
     if live is not None and passwords.keeps_refusing(children, live, seen) and not adoption.declares_disabled(live):
-        decision = _refused(live, status)
+        decision = _rotation_refused(live, status)
     elif blocker := blocking([secret, user, applied]):
         decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
     else:
@@ -147,17 +141,19 @@ def _user(order: UserOrder, generation: int) -> probing.Probed:
 
 
 def _status(order: UserOrder, live: Child | None, seen: Seen) -> KeystoneUserStatus:
-    applied = live is not None and passwords.is_applied(order.children, live, passwords.generation_of(live))
-    last = schedule.last_rotation(order.children, order.status, seen)
+    generation = order.status.password_generation  # it changes only once Keystone has the next password
+    if live is not None and passwords.is_applied(order.children, live, passwords.generation_of(live)):
+        generation = passwords.generation_of(live)
+    last_rotation = schedule.last_rotation(order.children, order.status, seen)
     return KeystoneUserStatus(
         user_id=adoption.reported_id(live, manifests.user(order.children, order.name, 1), seen.ids) or None,
-        password_generation=passwords.generation_of(live) if live and applied else order.status.password_generation,
-        last_password_rotation=last,
-        next_password_rotation=schedule.next_rotation(order.spec, last, live),
+        password_generation=generation,
+        last_password_rotation=last_rotation,
+        next_password_rotation=next_rotation(order.spec.rotation, live, last_rotation),
     )
 
 
-def _refused(user: Child, status: KeystoneUserStatus) -> Decision:
+def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
     message = (
         f"Keystone keeps refusing generation {passwords.generation_of(user)} of the password. Generation"
         f" {status.password_generation} stays valid meanwhile. K-ORC: {korc.words(user)}"
@@ -169,6 +165,7 @@ def _provisioned(
     order: UserOrder, status: KeystoneUserStatus, live: Child | None, delay: schedule.Delay | None, seen: Seen
 ) -> Decision:
     waits = f"; the scheduled password rotation waits until {delay.until}" if delay else ""
+    expiry = korc.password_expiry(live) if live else None
     verdict = Verdict(
         type=reasons.USER_READY,
         status=True,
@@ -176,6 +173,6 @@ def _provisioned(
         message=f"User {order.name!r} exists in domain {order.children.plane.admin_domain!r} with password generation"
         f" {status.password_generation}{waits}.",
         requeue_after=delay.requeue_after if delay else None,
-        until=nearest(seen.now, status.next_password_rotation, korc.password_expiry(live) if live else None),
+        until=nearest(seen.now, status.next_password_rotation, expiry),
     )
     return Decision(verdict=verdict, linger=delay is not None and delay.linger)

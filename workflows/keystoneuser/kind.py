@@ -1,13 +1,22 @@
 """KeystoneUser: a user in the plane's admin domain. Its functions are in `activities/kinds/keystoneuser.py`."""
 
 from dataclasses import replace
+from functools import partial
 
 from workflows.access.cutoffs import DISABLE_USER
 from workflows.api import kinds
 from workflows.api.orders.keystoneuser import KeystoneUserSpec
 from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.plane import Awaited
-from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Step
+from workflows.declaration.steps import (
+    RELEASE_CLAIMS,
+    ConditionType,
+    Delete,
+    Removal,
+    Rotation,
+    Step,
+    read_next_rotation,
+)
 from workflows.delivery import backup
 from workflows.delivery.removal import BACKUPS
 from workflows.delivery.secret import DELIVERED_SECRET
@@ -22,7 +31,9 @@ PROVISION = Step("provision_user", "provision the user of {order}", _USER)
 DELIVER = Step(
     "deliver_password", "deliver the password of {order}", _DELIVERY, after=PROVISION, skipped=manifests.LAYOUT.skipped
 )
-ROTATION = Rotation("request_password", upcoming=schedule.announced)
+ROTATION = Rotation(
+    "request_password", upcoming=partial(read_next_rotation, "passwordGeneration", "nextPasswordRotation")
+)
 _CHILDREN = (BACKUPS, USERS, *PROOFS, SECRETS, DELIVERED_SECRET)
 
 KIND = OrderKind(

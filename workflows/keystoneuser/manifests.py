@@ -35,12 +35,12 @@ def user(children: Manifests, name: str, generation: int) -> dict[str, Any]:
 
 
 def claim(plane: ControlPlane, name: str) -> str:
-    """The Lease that claims this user name. The account of a KeystoneService competes for it."""
+    """Returns the name of the Lease that claims this user name. The account of a KeystoneService competes for it."""
     return claim_name(plane.key, "User", plane.admin_domain, name)
 
 
 def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
-    """The Lease for the user in the order's status; empty if the status has no user."""
+    """Returns the name of the Lease that the order holds once its status has a `userID`. Empty before that."""
     if plane is None or not order.status.get("userID"):
         return ""
     return claim(plane, KeystoneUserSpec.model_validate(order.spec).effective_name(ref.name))

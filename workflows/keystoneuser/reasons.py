@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from workflows.keystone import membership
+from workflows.keystone import child, membership
 
 USER_READY = "UserReady"
 
 PROVISIONED = "UserProvisioned"
 COLLISION = "ServiceAccountCollision"
 STORE_NOT_READY = "SecretStoreNotReady"
-PROBING = "ProbingForCollision"
+PROBING = child.PROBING
 WAITING = "WaitingForServiceAccounts"
 FAILED = "ServiceAccountsFailed"
 ROTATION_REFUSED = membership.ROTATION_REFUSED

@@ -1,4 +1,4 @@
-"""Which generation of a KeystoneUser's password is wanted, and what a scheduled rotation waits for.
+"""Decides which generation of its password a KeystoneUser is to have, by the rules of `workflows.logins.schedule`.
 
 The old password ends at once. So the schedule waits until nothing depends on it and the new one can be delivered. A
 raised generation and a lost password do not wait.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER
@@ -17,10 +17,10 @@ from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStat
 from workflows.api.requests import LiveCredential
 from workflows.children.manifests import Manifests, requested
 from workflows.declaration.references import Spec
-from workflows.declaration.steps import NextRotation
 from workflows.delivery.backup import Delivery, decide_delivery
 from workflows.delivery.external_secrets import preflight
 from workflows.logins import passwords
+from workflows.logins.schedule import RotationCause, is_due, next_rotation, rotation_cause
 from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
@@ -28,7 +28,10 @@ from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
 
 @dataclass(frozen=True)
 class Delay:
-    """Why a due rotation waits. `until` completes "the scheduled password rotation waits until"."""
+    """Why a scheduled rotation cannot begin yet.
+
+    until  completes the message "the scheduled password rotation waits until"
+    """
 
     until: str
     requeue_after: float = WAIT_SECONDS
@@ -36,82 +39,97 @@ class Delay:
     linger: bool = False
 
 
-def lowest(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, delivered: Body, seen: Seen) -> int:
-    """The wanted generation, apart from the schedule."""
+class Wanted(NamedTuple):
+    """The generation that the User is to have.
+
+    lowest  the generation that it gets in any case
+    is_due  the schedule asks for the one after that, if no `Delay` prevents it
+    """
+
+    lowest: int
+    is_due: bool = False
+
+
+def wanted_generation(
+    children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, delivered: Body, seen: Seen
+) -> Wanted:
+    """Compares the User's generation with the spec, with a request of `rotate`, and with the schedule."""
     user = children.own(KORC_USER, "user", seen)
-    if user is None:
-        return max(spec.password_generation, status.password_generation or 1)
+    if user is None:  # a User that is made again continues the count
+        return Wanted(max(spec.password_generation, status.password_generation or 1))
+
     current = passwords.generation_of(user)
-    if not passwords.applied_password(user):  # K-ORC may only record the first password that it reads
-        return current
-    if passwords.unusable(children, user, delivered, seen):
-        current += 1
-    return max(spec.password_generation, requested(user), current)
-
-
-def next_rotation(spec: KeystoneUserSpec, last: datetime | None, user: Child | None) -> datetime | None:
-    """The schedule's time, or earlier if Keystone lets the password expire."""
-    scheduled = spec.rotation.after(last)
-    early = passwords.before_expiry(user, last) if user else None
-    return min(scheduled, early) if scheduled and early else scheduled
-
-
-def due(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, delivered: Body, seen: Seen) -> bool:
-    """True if only the schedule wants a new password. The times of a status that lags behind the User do not count."""
-    user = children.own(KORC_USER, "user", seen)
-    at = next_rotation(spec, status.last_password_rotation, user)
-    if user is None or at is None or at > seen.now:
-        return False
-    current = passwords.generation_of(user)
-    settled = status.password_generation == current and passwords.is_applied(children, user, current)
-    return settled and lowest(children, spec, status, delivered, seen) == current
+    highest_requested = max(spec.password_generation, requested(user))
+    at = next_rotation(spec.rotation, user, status.last_password_rotation)
+    scheduled = is_due(children, user, at, status.password_generation, seen.now)
+    cause = rotation_cause(children, user, delivered, seen, requested=highest_requested > current, scheduled=scheduled)
+    if cause is RotationCause.REQUESTED:
+        return Wanted(highest_requested)
+    if cause is RotationCause.UNUSABLE:
+        return Wanted(current + 1)
+    return Wanted(current, is_due=cause is RotationCause.SCHEDULED)
 
 
 def delay(
     namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, unwritable: str, user: Child, seen: Seen
 ) -> Delay | None:
-    """The obstacle to a due rotation.
+    """Returns what a scheduled rotation has to wait for. None if it can begin.
 
-    deleting    the user's application credentials that are being deleted
-    delivery    of the current password, or the reason why there is none
-    unwritable  the API server's refusal to put another password into a Secret of the delivery
+    deleting    the names of the user's KeystoneApplicationCredentials that are being deleted
+    delivery    the delivery of the current password, or the condition while there is nothing to deliver
+    unwritable  the API server's refusal to put another password into a Secret of the delivery, or empty
     """
     if deleting:
         names = ", ".join(f'"{name}"' for name in sorted(deleting))
         until = f'KeystoneApplicationCredential(s) {names} in namespace "{namespace}" are deleted'
         return Delay(f"{until}, because their teardown logs in with the current password", FROZEN_SECONDS)
-    verdict = delivery if isinstance(delivery, Verdict) else decide_delivery(delivery, seen).verdict
-    if isinstance(delivery, Verdict) or not verdict.status:
-        return Delay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
+    if isinstance(delivery, Verdict):
+        return _until_delivered(delivery)
+    verdict = decide_delivery(delivery, seen).verdict
+    if not verdict.status:
+        return _until_delivered(verdict)
     if unwritable:
         return Delay(f"the next password could be delivered. {unwritable}", FROZEN_SECONDS)
-    if not delivery.backs_up or (pushed := seen.of(delivery.push())) is None:
+    return _until_pushed_again(delivery, user, seen)
+
+
+def _until_delivered(verdict: Verdict) -> Delay:
+    return Delay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
+
+
+def _until_pushed_again(delivery: Delivery, user: Child, seen: Seen) -> Delay | None:
+    """Waits for a fresh push of the current password, because the PushSecret's `Ready` may predate an outage."""
+    push = delivery.push()
+    pushed = seen.of(push)
+    if not delivery.backs_up or pushed is None:
         return None
-    check = preflight(delivery.push(), pushed, passwords.subject_of(user), seen.now)
+    check = preflight(push, pushed, passwords.subject_of(user), seen.now)
     if check.passed:
         return None
     writes = () if check.pending else (check.request,)
-    return Delay(f"{mention(delivery.push())} has reached OpenBao again", writes=writes, linger=True)
+    return Delay(f"{mention(push)} has reached OpenBao again", writes=writes, linger=True)
 
 
 def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Seen) -> datetime | None:
-    """Set when the User is pointed at a password, and again when K-ORC has applied it."""
-    user, last = children.own(KORC_USER, "user", seen), status.last_password_rotation
+    """Returns the value for `status.lastPasswordRotation`, from which the schedule counts."""
+    reported = status.last_password_rotation
+    user = children.own(KORC_USER, "user", seen)
     if user is None:
-        return last
+        return reported
     current = passwords.generation_of(user)
+    if reported and status.password_generation == current:
+        return reported
     if passwords.is_applied(children, user, current):
-        return last if last and status.password_generation == current else seen.now
-    made = seen.of(passwords.secret(children, current))
-    return made.metadata.creation_timestamp if made and last and status.password_generation != current else last
+        return seen.now
+
+    # While K-ORC applies the next password, the status has the time at which that rotation began.
+    secret = seen.of(passwords.secret(children, current))
+    if reported is None or secret is None:
+        return reported
+    return secret.metadata.creation_timestamp
 
 
 def live_password(_spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
-    """The status has the generation that Keystone holds, and Keystone holds only one."""
+    """Tells `rotate` which password Keystone holds. All earlier ones have ended, because Keystone holds only one."""
     generation = status.get("passwordGeneration") or 0
     return LiveCredential(generation=generation, revoked=generation - 1, caveat=passwords.SURVIVORS)
-
-
-def announced(spec: Spec, status: Mapping[str, Any]) -> NextRotation:
-    live = status.get("passwordGeneration") or 0
-    return NextRotation((status.get("nextPasswordRotation"),), requested=0 < live < spec.get("passwordGeneration", 1))

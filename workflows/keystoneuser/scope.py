@@ -1,4 +1,4 @@
-"""The project of a user's delivered login: `spec.secret.projectRef`.
+"""Finds the project to which a user's delivered login is scoped: the one in `spec.secret.projectRef`.
 
 The first delivery waits for the project and a role on it, because many programs read their Secret only once. Later
 passwords are delivered in any case, because a client with the former password could lock the user out.
@@ -23,28 +23,41 @@ REFERENCES = (
     Reference(KEYSTONE_USER, _FIELDS, KEYSTONE_PROJECT, hold="", noun="project"),
     Reference(KEYSTONE_USER, _FIELDS, KEYSTONE_ROLE_ASSIGNMENT, hold="", noun="role", shared=("projectRef",)),
 )
-"""They hold no deletion, because the role assignment refers to the user in turn."""
+"""Neither delays the deletion of its target. The role assignment refers to the user too, so both would wait."""
 
 
 @dataclass(frozen=True)
-class Scope:
-    """`project` is its name in Keystone, None for an unscoped login. `refused` is set if the login lacks it."""
+class ProjectScope:
+    """The project that the delivered login names.
+
+    project  its name in Keystone; None for an unscoped login
+    refused  the False condition while the user cannot log in to the project in the spec
+    """
 
     project: str | None = None
     refused: Verdict | None = None
 
 
-def scope_of(inputs: StepInput, name: str, references: Mapping[str, Sequence[Body]]) -> Scope:
-    """`name` is that of the KeystoneProject. `references` has it, and all role assignments on it."""
+def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequence[Body]]) -> ProjectScope:
+    """Checks that the KeystoneProject `name` is ready, and that the user has a role on it.
+
+    references  that KeystoneProject under "project", and all KeystoneRoleAssignments on it under "role"
+    """
     refused = membership.unusable(DELIVERY_READY, inputs, "project", name, references["project"], by_name=True)
     if refused and refused.reason != membership.WAITING_FOR_PROJECT:
-        return Scope(refused=refused)
-    project = (references["project"][0].get("status") or {}).get("projectName")
-    roles = [each for each in references["role"] if each["spec"].get("userRef", {}).get("name") == inputs.ref.name]
-    if refused is None and not membership.bound(roles):
+        return ProjectScope(refused=refused)
+
+    # A project that is only waiting stays in the login, so that a short outage does not change the Secret.
+    project_status = references["project"][0].get("status") or {}
+    project = project_status.get("projectName")
+    if refused:
+        return ProjectScope(project, refused)
+
+    roles = [role for role in references["role"] if role["spec"].get("userRef", {}).get("name") == inputs.ref.name]
+    if not membership.bound(roles):
         message = (
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of this user on"
             f" KeystoneProject {name!r}, which spec.secret.projectRef names. Order a role, or remove that field."
         )
-        refused = not_ready(DELIVERY_READY, membership.NO_ROLE, message, REFRESH_SECONDS)
-    return Scope(project, refused or membership.withdrawn(DELIVERY_READY, roles))
+        return ProjectScope(project, not_ready(DELIVERY_READY, membership.NO_ROLE, message, REFRESH_SECONDS))
+    return ProjectScope(project, membership.withdrawn(DELIVERY_READY, roles))

@@ -36,6 +36,11 @@ def additional(cloud: Cloud, login: Mapping[str, str], block: LoginSecretSpec | 
     return keys
 
 
+def is_additional_key(key: str) -> bool:
+    """True for a key of `additional`. The login in `clouds.yaml` is current even if such a key is not."""
+    return key == CACERT or is_format_key(key)
+
+
 def is_format_key(key: str) -> bool:
     return key == CONF or key.startswith("OS_")
 

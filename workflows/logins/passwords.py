@@ -1,4 +1,4 @@
-"""The generations of a K-ORC User's password.
+"""Decides on the Secrets that hold a K-ORC User's password.
 
 Each generation is a Secret of its own, because K-ORC applies a password only when the User's `passwordRef` changes. The
 write that creates a Secret generates the password, which is never overwritten.
@@ -9,14 +9,13 @@ the name replaces it, unless its own delivered Secret has that password, as afte
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.kinds import SECRET
-from workflows.api.rotation import whole_seconds
+from workflows.api.kinds import KORC_USER, SECRET
 from workflows.children.manifests import Manifests, generation
-from workflows.children.state import ChildState, Phase
+from workflows.children.state import ChildState, Phase, applies
 from workflows.keystone import korc
 from workflows.reconcile.decision import Act, Write, annotate, write
 from workflows.reconcile.observed import Body, Seen, mention
@@ -29,7 +28,10 @@ GENERATION = "cobaltcore.c5c3.io/password-generation"
 """Annotation of the managed User. On the User of a KeystoneService, emptying it requests a new password."""
 
 MAYBE_RECORDED = "c5c3.io/maybe-recorded-only"
-"""Annotation of a password's Secret that was made for a user who may be in Keystone already."""
+"""Annotation of a password's Secret that was made for a user who may be in Keystone already.
+
+K-ORC records the first password of such a user in its status, but does not set it in Keystone.
+"""
 
 ORDER_UID = "c5c3.io/order-uid"
 """Annotation of a password's Secret: the uid of the order that has made or accepted the password."""
@@ -39,15 +41,12 @@ SURVIVORS = (
     " Log in as the user, and check `openstack application credential list`."
 )
 
-_SHORTEST_LIFE = timedelta(seconds=30)
-"""With `change_password_upon_first_use` every password expires as it is set, and the next one would be no better."""
-
 
 def secret(children: Manifests, number: int, *, taken_over: bool = False, uid: str = "") -> dict[str, Any]:
-    """One generation's Secret, without its data.
+    """Builds the manifest of one generation's Secret. The step adds the password when it writes the Secret.
 
-    taken_over  K-ORC may find the user in Keystone, and then records the first password without setting it
-    uid         the order's
+    taken_over  the user may exist in Keystone already
+    uid         the order's uid, to record on the Secret
     """
     annotations = {MAYBE_RECORDED: "true"} if taken_over else {}
     if uid:
@@ -56,120 +55,131 @@ def secret(children: Manifests, number: int, *, taken_over: bool = False, uid: s
 
 
 def generation_of(user: Child) -> int:
-    """The generation in the managed User's `passwordRef`; 1 if it cannot be parsed."""
-    _, stem, number = ((user.spec.get("resource") or {}).get("passwordRef") or "").rpartition(f"-{STEM}")
+    """Returns the number at the end of the User's `passwordRef`, or 1 if it has none."""
+    resource = user.spec.get("resource") or {}
+    _, stem, number = (resource.get("passwordRef") or "").rpartition(f"-{STEM}")
     return max(generation(number), 1) if stem else 1
 
 
 def subject_of(user: Child) -> str:
-    """Identifies the User's current password in a preflight."""
+    """Returns `<uid>/<generation>`, which ties a test of the delivery to the password that is to be replaced."""
     return f"{user.metadata.uid}/{generation_of(user)}"
 
 
 def applied_password(user: Child) -> str:
-    """The Secret whose password K-ORC has sent to Keystone."""
+    """Returns the name of the Secret whose password K-ORC has sent to Keystone. Empty before the first."""
     return str(user.status.resource.get("appliedPasswordRef") or "")
 
 
 def is_applied(children: Manifests, user: Child | None, number: int) -> bool:
+    """True if K-ORC reports that Keystone has this generation's password."""
     return user is not None and applied_password(user) == children.name(f"{STEM}{number}")
 
 
-def unusable(children: Manifests, user: Child, delivered: Body, seen: Seen) -> bool:
-    """True if the applied password is lost, may never have been set, or is an earlier order's. The next one mends that.
+def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Seen) -> bool:
+    """True if the applied password is lost, may never have been set, or is an earlier order's. A rotation mends that.
 
-    delivered  the Secret beside the order
+    delivered  the Secret in the order's namespace
     """
     number = generation_of(user)
     if not is_applied(children, user, number):
         return False
     current = seen.of(secret(children, number))
-    if current is None or not _filled(current) or MAYBE_RECORDED in current.metadata.annotations:
+    if current is None or not _has_password(current):
         return True
-    return _inherited(current, delivered, seen)
+    return MAYBE_RECORDED in current.metadata.annotations or _is_earlier_orders(current, delivered, seen)
 
 
-def of_another_order(children: Manifests, seen: Seen) -> bool:
-    """True if a password records another order's uid. The decisions then need the delivered Secret."""
-    return any(_records_another(live, seen) for live in children.generations(SECRET, STEM, seen).values())
+def any_of_another_order(children: Manifests, seen: Seen) -> bool:
+    """True if a password's Secret records another order's uid. The step then has to read the delivered Secret too."""
+    return any(_records_another_uid(live, seen) for live in children.generations(SECRET, STEM, seen).values())
 
 
-def accepted(children: Manifests, number: int, delivered: Body, seen: Seen) -> tuple[Write, ...]:
-    """Records the order's uid on a password that stays."""
-    live = children.own(SECRET, f"{STEM}{number}", seen)
-    if live is None or live.deleting or live.metadata.annotations.get(ORDER_UID, "") == seen.uid:
-        return ()
-    if _inherited(live, delivered, seen):
-        return ()
-    return (annotate(secret(children, number), ORDER_UID, seen.uid),)
+def needs_secret(user: ChildState, live_user: Child | None, applied: ChildState) -> bool:
+    """True if the User is about to be written, or waits for its password. `decide_secret` applies only then.
 
-
-def _records_another(live: Child, seen: Seen) -> bool:
-    return live.metadata.annotations.get(ORDER_UID, seen.uid) != seen.uid
-
-
-def _inherited(live: Child, delivered: Body, seen: Seen) -> bool:
-    if not _records_another(live, seen):
-        return False
-    beside = seen.of(delivered)
-    return beside is None or beside.data.get("password") != live.data.get("password")
+    Once Keystone has the password, a lost Secret must not be made again, because it would hold another password.
+    """
+    return applies(user) or (live_user is not None and not applied.ready)
 
 
 def decide_secret(
     children: Manifests, number: int, user: Child | None, seen: Seen, *, adopt: bool = False
 ) -> ChildState:
-    """The generation's Secret must exist before the User refers to it."""
+    """Creates or repairs this generation's Secret. The state is ready once the User may refer to it."""
     # A User that waits for its first password may have come out of a backup, without its Secrets and its status.
     taken_over = adopt if user is None else not applied_password(user)
-    body = secret(children, number, taken_over=taken_over, uid=seen.uid)
-    live = seen.of(body)
+    manifest = secret(children, number, taken_over=taken_over, uid=seen.uid)
+    live = seen.of(manifest)
     if live is None:
         message = f"Generation {number} of the password is about to be made."
-        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, body),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, manifest),))
     if not children.marks.own(live.metadata):
         return ChildState(phase=Phase.REFUSED, message=refusal(SECRET, live.metadata.namespace, live.metadata.name))
-    if user is None and taken_over and MAYBE_RECORDED not in live.metadata.annotations and not live.deleting:
-        # The Secret predates `adopt`, and K-ORC will only record its password.
-        message = f"{mention(body)} is about to be written again, because the user is adopted."
-        return ChildState(
-            phase=Phase.WAITING, message=message, writes=(write(Act.APPLY, body, exact=True),), child=live
-        )
-    if not _filled(live) and not live.deleting:
+    if live.deleting:
+        return ChildState(phase=Phase.READY)
+
+    if user is None and adopt and MAYBE_RECORDED not in live.metadata.annotations:
+        # The Secret was made before `adopt` was set, and K-ORC will only record its password.
+        message = f"{mention(manifest)} is about to be written again, because the user is adopted."
+    elif not _has_password(live):
         # A missing password cannot have been applied, so it is safe to fill in.
-        message = f"{mention(body)} has no password in it; one is about to be made."
-        return ChildState(
-            phase=Phase.WAITING, message=message, writes=(write(Act.APPLY, body, exact=True),), child=live
-        )
-    return ChildState(phase=Phase.READY)
+        message = f"{mention(manifest)} has no password in it; one is about to be made."
+    else:
+        return ChildState(phase=Phase.READY)
+    rewrite = write(Act.APPLY, manifest, exact=True)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(rewrite,), child=live)
 
 
 def decide_applied(children: Manifests, number: int, user: Child | None, now: datetime) -> ChildState:
-    """Ready once Keystone has this generation's password, and until that expires."""
-    if user is not None and is_applied(children, user, number):
-        expiry = korc.password_expiry(user)
-        return _expired(expiry, user) if expiry is not None and expiry <= now else ChildState(phase=Phase.READY)
-    name, detail = children.name(f"{STEM}{number}"), f": {korc.words(user)}" if user else "."
-    message = f"Generation {number} of the password is not applied to the user yet (Secret {name}){detail}"
-    return ChildState(phase=Phase.WAITING, message=message, child=user)
+    """Returns a state that is ready while Keystone has this generation's password, and it has not expired."""
+    if user is None or not is_applied(children, user, number):
+        name = children.name(f"{STEM}{number}")
+        detail = f": {korc.words(user)}" if user else "."
+        message = f"Generation {number} of the password is not applied to the user yet (Secret {name}){detail}"
+        return ChildState(phase=Phase.WAITING, message=message, child=user)
 
-
-def before_expiry(user: Child, set_at: datetime | None) -> datetime | None:
-    """When to replace a password that Keystone lets expire. The last fifth of its life is left for repairs."""
     expiry = korc.password_expiry(user)
-    if expiry is None or set_at is None or expiry - set_at < _SHORTEST_LIFE:
-        return None
-    return whole_seconds(expiry - (expiry - set_at) / 5)
+    if expiry is None or expiry > now:
+        return ChildState(phase=Phase.READY)
+    message = (
+        f"Keystone refuses the user's password, which expired at {rfc3339(expiry)}, by a rule under"
+        " [security_compliance]. Exempt the user (openstack user set --ignore-password-expiry"
+        f" --ignore-change-password-upon-first-use {user.status.id}), and then ask for a new password"
+        " (c5c3-orders rotate)."
+    )
+    return ChildState(phase=Phase.FAILED, message=message, child=user)
+
+
+def has_expired(user: Child, now: datetime) -> bool:
+    """True if Keystone no longer accepts the user's password because of its age."""
+    expiry = korc.password_expiry(user)
+    return expiry is not None and expiry <= now
 
 
 def keeps_refusing(children: Manifests, user: Child, seen: Seen) -> bool:
     """True if Keystone has refused the User's next password for minutes, while the applied one has not expired."""
-    number, expiry = generation_of(user), korc.password_expiry(user)
-    made = seen.of(secret(children, number))
-    if made is None or made.metadata.creation_timestamp is None or (expiry is not None and expiry <= seen.now):
+    number = generation_of(user)
+    is_changing = bool(applied_password(user)) and not is_applied(children, user, number)
+    if not is_changing or has_expired(user, seen.now):
         return False
-    pending = bool(applied_password(user)) and not is_applied(children, user, number)
-    refused = korc.http_status(korc.words(user)) is not None
-    return pending and refused and seen.now - made.metadata.creation_timestamp >= korc.REFUSAL_PATIENCE
+    if korc.http_status(korc.words(user)) is None:  # Keystone has not answered, so it has not refused
+        return False
+    next_secret = seen.of(secret(children, number))
+    created_at = next_secret.metadata.creation_timestamp if next_secret else None
+    return created_at is not None and seen.now - created_at >= korc.REFUSAL_PATIENCE
+
+
+def tidy_secrets(
+    children: Manifests, number: int, user: ChildState, applied: ChildState, delivered: Body, seen: Seen
+) -> tuple[Write, ...]:
+    """Deletes the Secrets of other generations, and records the order's uid on this one's, as soon as each is safe."""
+    writes: tuple[Write, ...] = ()
+    if applied.ready or seen.of(children.child(KORC_USER, "user")) is None:
+        writes += superseded(children, number, seen)
+    if applied.ready and user.ready:
+        writes += _record_uid(children, number, delivered, seen)
+    return writes
 
 
 def superseded(children: Manifests, number: int, seen: Seen) -> tuple[Write, ...]:
@@ -184,16 +194,28 @@ def superseded(children: Manifests, number: int, seen: Seen) -> tuple[Write, ...
     )
 
 
-def _filled(live: Child) -> bool:
-    """A Secret that was read without its data is assumed to have a password."""
-    return live.partial or bool(live.data.get("password"))
+def _record_uid(children: Manifests, number: int, delivered: Body, seen: Seen) -> tuple[Write, ...]:
+    live = children.own(SECRET, f"{STEM}{number}", seen)
+    if live is None or live.deleting or live.metadata.annotations.get(ORDER_UID, "") == seen.uid:
+        return ()
+    if _is_earlier_orders(live, delivered, seen):
+        return ()  # it is about to be replaced
+    return (annotate(secret(children, number), ORDER_UID, seen.uid),)
 
 
-def _expired(expiry: datetime, user: Child) -> ChildState:
-    message = (
-        f"Keystone refuses the user's password, which expired at {rfc3339(expiry)}, by a rule under"
-        " [security_compliance]. Exempt the user (openstack user set --ignore-password-expiry"
-        f" --ignore-change-password-upon-first-use {user.status.id}), and then ask for a new password"
-        " (c5c3-orders rotate)."
-    )
-    return ChildState(phase=Phase.FAILED, message=message, child=user)
+def _records_another_uid(live: Child, seen: Seen) -> bool:
+    return live.metadata.annotations.get(ORDER_UID, seen.uid) != seen.uid
+
+
+def _is_earlier_orders(live: Child, delivered: Body, seen: Seen) -> bool:
+    """True if an earlier order of the same name has made the password, and this order's clients do not have it."""
+    if not _records_another_uid(live, seen):
+        return False
+    delivered_secret = seen.of(delivered)
+    return delivered_secret is None or delivered_secret.data.get("password") != live.data.get("password")
+
+
+def _has_password(live: Child) -> bool:
+    if live.partial:  # only its metadata was read
+        return True
+    return bool(live.data.get("password"))

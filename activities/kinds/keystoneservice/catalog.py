@@ -25,32 +25,36 @@ _TYPES = ServiceTypes()
 async def provision_catalog(shared: StepContext) -> Decision:
     """Probes for the service, then creates it and its endpoints."""
     ctx = ServiceContext.of(shared)
-    order, catalog = ctx.order, ctx.spec.catalog
+    order = ctx.order
+    catalog = ctx.spec.catalog
     async with await ctx.projection() as projection:
         if catalog is None:
-            found = await ctx.read(projection, CATALOG)
+            reading = await ctx.read(projection, CATALOG)
         else:
             entry = manifests.entry(order, catalog)
-            found = await ctx.read(projection, CATALOG, [(entry.service, entry.probe)])
+            reading = await ctx.read(projection, CATALOG, [(entry.service, entry.probe)])
             await projection.expect_missing(*entry.read_by_name(projection.seen))
 
         def decide(seen: Seen) -> Decision:
-            swept = ctx.decide_sweep(CATALOG.children, found, seen)
-            return decide_catalog(order, catalog, seen, swept, found.replaced(seen).was)
+            former = ctx.former_identity(reading, seen)
+            sweep = ctx.decide_sweep(CATALOG.children, former, seen)
+            return decide_catalog(order, catalog, seen, sweep, former.description)
 
         decision = await ctx.drive(projection, decide)
-        await ctx.release_former_claims(CATALOG, found, projection, decision.verdict.status)
-    plain = ""
+        await ctx.release_former_claims(reading, projection, ready=decision.verdict.status)
+
+    on_regions = ""
     if catalog is not None and decision.verdict.status:
-        plain = describe_plain(manifests.entry(order, catalog), projection.seen)
+        on_regions = describe_plain(manifests.entry(order, catalog), projection.seen)
         decision = name_other_services(decision, await _other_services(ctx, catalog, projection.seen))
-    kept = unknown.mentions(unserved.children(ctx.marks, projection.seen))
-    return unknown.with_remarks(decision, unserved.describe_limits(catalog), unknown.describe(kept), plain)
+    on_unknown_children = unknown.describe(unknown.mentions(unserved.children(ctx.marks, projection.seen)))
+    return unknown.with_remarks(decision, unserved.describe_limits(catalog), on_unknown_children, on_regions)
 
 
 async def _other_services(ctx: ServiceContext, catalog: Catalog, seen: Seen) -> list[Child]:
-    """The list is not part of the projection, because no write depends on the children of other orders."""
+    """Returns the K-ORC Services of other orders that have the same type, or an alias of it."""
     own = ctx.children.own(KORC_SERVICE, "service", seen)
+    # The list is not part of the projection, because no write depends on the children of other orders.
     listed = await ctx.management.list(KORC_SERVICE, ctx.plane.namespace)
     services = (child_of(KORC_SERVICE, raw) for raw in listed["items"])
     return same_type.other_services(services, _TYPES.get_all_types(catalog.service_type), own.status.id if own else "")

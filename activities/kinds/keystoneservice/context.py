@@ -11,28 +11,26 @@ from activities.projection import claims
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
-from workflows.api.orders.keystoneservice import Account, AccountStatus, KeystoneServiceSpec
+from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.children.declared import Children
 from workflows.children.removal import Removing, decide_removal
 from workflows.keystone.answers import proof_kind
 from workflows.keystone.declared import SECRETS
 from workflows.keystoneservice import gates, identity, sweep
-from workflows.keystoneservice.identity import Replaced
+from workflows.keystoneservice.identity import FormerIdentity
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import CLAIMS
 from workflows.reconcile.observed import Body, Seen
-
-Decide = Callable[[Seen], Decision]
 
 
 @dataclass(frozen=True)
 class Block:
     """One block of the spec: `catalog` or `account`.
 
-    children  in the plane's namespace
-    claimed   the kinds that it claims identities of
-    rivals    the kinds that it lists for all owners if it adopts, so that it never adopts another child's resource
+    children  the kinds of its children in the plane's namespace
+    claimed   the kinds of the children whose names in Keystone it claims
+    rivals    the kinds that it lists for all orders before it adopts, so that it never adopts another order's resource
     """
 
     name: str
@@ -48,31 +46,32 @@ ACCOUNT = Block(
 
 
 @dataclass(frozen=True)
-class Found:
-    """What the children of a block show about its identity.
+class BlockReading:
+    """The result of `ServiceContext.read`.
 
-    replaced  returns the children whose identity differs from the declared one
-    begins    the block is being created again, because a child that carries its identity was missing or replaced
+    starts_over  the block's service, project or user is missing, or may have been made under another name
+    claims       the Leases that the order holds for the old and new names. None if no child has another name
     """
 
-    replaced: Callable[[Seen], Replaced] = lambda _: Replaced()
-    begins: bool = False
+    block: Block
+    starts_over: bool
+    claims: frozenset[str] | None = None
 
 
 @dataclass(frozen=True)
 class ServiceContext(StepContext):
-    """A step context with accessors for a KeystoneService."""
+    """A step context with the parsed spec and status of a KeystoneService."""
 
     @cached_property
     def order(self) -> ServiceOrder:
-        read = self.inputs.order
+        order = self.inputs.order
         return ServiceOrder(
             ref=self.inputs.ref,
-            uid=read.uid,
-            namespace_uid=read.namespace_uid,
+            uid=order.uid,
+            namespace_uid=order.namespace_uid,
             plane=self.plane,
-            inherited=read.inherited,
-            paused=bool(read.paused),
+            inherited=order.inherited,
+            paused=bool(order.paused),
         )
 
     @cached_property
@@ -86,7 +85,7 @@ class ServiceContext(StepContext):
             raise ValueError("only a declared account is published or rotated")
         return account
 
-    @property
+    @cached_property
     def status(self) -> AccountStatus:
         return AccountStatus.model_validate(self.inputs.order.status.get("account") or {})
 
@@ -96,7 +95,7 @@ class ServiceContext(StepContext):
         block: Block,
         probed: Sequence[tuple[Body, Body]] = (),
         others: Sequence[Body] = (),
-    ) -> Found:
+    ) -> BlockReading:
         """Reads all of a block's children in the plane's namespace, and any foreign object with a declared name.
 
         probed  the declared children that have a probe, each with its probe
@@ -104,51 +103,52 @@ class ServiceContext(StepContext):
         """
         kinds = {proof_kind(self.plane), *(children.resource for children in block.children)}
         await projection.list(self.plane.namespace, kinds, contents=True)
-        seen, wanted = projection.seen, list(others)
+
+        listed = projection.seen
+        by_name = list(others)
         for child, probe in probed:
-            live = seen.of(child)
+            live = listed.of(child)
             if live is None or not live.status.id:  # a probe matters until K-ORC reports the child's id
-                wanted += [child, probe]
-        await projection.expect_missing(*wanted)
-        begins = any(seen.of(child) is None for child, _ in probed)
-        declared = self.spec.catalog if block is CATALOG else self.spec.account
-        if begins and declared is not None and declared.adopt:
+                by_name += [child, probe]
+        await projection.expect_missing(*by_name)
+
+        lacks_child = any(listed.of(child) is None for child, _ in probed)
+        declared = self._declared(block)
+        if lacks_child and declared is not None and declared.adopt:
             await projection.list(self.plane.namespace, block.rivals, any_owner=True)
-        # If this generation was already swept, a difference is an edit of the child and not a new identity.
-        if (
-            self._was_swept(block)
-            or not identity.replaced(block.name, self.order, self.spec, projection.seen, None).names
-        ):
-            return Found(begins=begins)
+
+        # Once the block was Ready with this spec, a child with another name was edited, and is corrected in place.
+        if self._was_swept(block) or not identity.may_have_former_identity(self.order, declared, projection.seen):
+            return BlockReading(block, starts_over=lacks_child)
         held = await projection.held(self.plane.namespace, self._deciding_claims(block, projection))
+        return BlockReading(block, starts_over=True, claims=held)
 
-        def replaced(seen: Seen) -> Replaced:
-            """The step may get as far as claiming the new identity, whose children must not count as former ones."""
-            claimed = {name for name, holder in seen.claims.items() if holder == self.inputs.ref.workflow_id}
-            return identity.replaced(block.name, self.order, self.spec, seen, held | claimed)
+    def former_identity(self, reading: BlockReading, seen: Seen) -> FormerIdentity:
+        """Returns the block's children that were made under other names than the spec has now."""
+        if reading.claims is None:
+            return FormerIdentity()
+        # This step may have claimed the new names since it read. Their children must not count as former ones.
+        new_claims = {name for name, holder in seen.claims.items() if holder == self.inputs.ref.workflow_id}
+        return identity.former_identity(self.order, self._declared(reading.block), seen, reading.claims | new_claims)
 
-        return Found(replaced, begins=True)
-
-    def decide_sweep(self, children: Sequence[Children], found: Found, seen: Seen) -> Removing:
-        """The removal of those children that the spec does not declare."""
-        spec, replaced = self.spec, found.replaced(seen).names
-        declares = sweep.keeps_now(self.order, spec, seen)
+    def decide_sweep(self, children: Sequence[Children], former: FormerIdentity, seen: Seen) -> Removing:
+        """Decides on removing those of `children` that the spec does not declare, or that have a former name."""
+        is_declared = sweep.keeps_now(self.order, self.spec, seen)
+        unknown = sweep.spared(self.marks, seen, is_declared, former.names)
         # The Domain that user and project refer to stays, even if the spec now names it differently.
-        domain = identity.bound_to(self.order, spec.account, seen) if spec.account else ""
-
-        spared = sweep.spared(self.marks, seen, declares, replaced)
+        domain = identity.domain_in_use(self.order, seen) if self.spec.account else ""
 
         def keeps(name: str) -> bool:
-            if name in spared:
+            if name in unknown:
                 return True
-            if name in replaced:
+            if name in former.names:
                 return False
-            return declares(name) or name == domain
+            return is_declared(name) or name == domain
 
         return decide_removal(children, self.marks, self.inputs.plane, seen, keeps, self.inputs.order.deleted)
 
-    async def drive(self, projection: Projection, decide: Decide) -> Decision:
-        """Drives the projection, and attaches the observed status fields to any failure.
+    async def drive(self, projection: Projection, decide: Callable[[Seen], Decision]) -> Decision:
+        """Decides and writes until no write is left. An error that it raises carries the status fields so far.
 
         That way the status still shows user and project when K-ORC rejects one role.
         """
@@ -158,26 +158,33 @@ class ServiceContext(StepContext):
             error.known = {**decide(projection.seen).fields, **error.known}
             raise
 
-    async def release_former_claims(self, block: Block, found: Found, projection: Projection, ready: bool) -> None:
+    async def release_former_claims(self, reading: BlockReading, projection: Projection, *, ready: bool) -> None:
         """Releases the claims of an earlier spec once their children are gone.
 
         This happens as soon as the block is created again, because another order may wait for the name, and when the
         block is first `ready` with the new spec.
         """
-        begins = found.begins and not found.replaced(projection.seen).names
-        first_ready = ready and not self._was_swept(block)
-        if self.guard is None or self.inputs.order.generation == 1 or not (begins or first_ready):
+        if self.guard is None or self.inputs.order.generation == 1:  # a read-only check, or there is no earlier spec
             return
+        block = reading.block
+        is_created_again = reading.starts_over and not self.former_identity(reading, projection.seen).names
+        is_first_ready = ready and not self._was_swept(block)
+        if not (is_created_again or is_first_ready):
+            return
+
         kept = self._deciding_claims(block, projection)
-        if not begins and kept and not await projection.held(self.plane.namespace, kept):
-            return  # the plane has renamed its domain, so the order's claims have other names
+        if not is_created_again and kept and not await projection.held(self.plane.namespace, kept):
+            return  # the plane has renamed its domain, so the claims that the order still needs have other names
         await self.guard.check()
         for kind in block.claimed:
             labels = {**self.marks.labels, CLAIMS: kind.kind.lower()}
             await claims.drop(self.management, self.plane.namespace, labels, kept)
 
+    def _declared(self, block: Block) -> Catalog | Account | None:
+        return self.spec.catalog if block is CATALOG else self.spec.account
+
     def _was_swept(self, block: Block) -> bool:
-        return gates.swept(self.inputs.order.status, self.inputs.order.generation, block.name)
+        return gates.was_swept(self.inputs.order.status, self.inputs.order.generation, block.name)
 
     def _deciding_claims(self, block: Block, projection: Projection) -> tuple[str, ...]:
-        return identity.deciding_claims(block.name, self.order, self.spec, projection.seen)
+        return identity.deciding_claims(self.order, self._declared(block), projection.seen)

@@ -33,13 +33,16 @@ async def publish_account(shared: StepContext) -> Decision:
 
 async def publish(ctx: ServiceContext) -> Decision:
     """Pushes the login to OpenBao, and waits until the delivered Secret has it."""
-    ref, generation = ctx.inputs.ref, ctx.status.password_generation or 1
+    ref = ctx.inputs.ref
+    generation = ctx.status.password_generation or 1
     values = await _values(ctx)
     if values is None and not ctx.account.delivers_password:
         return waiting("The secret of the application credential is lost; the next generation is delivered.")
 
     def fill(body: Object) -> Object:
-        return with_values(body, values) if values is not None and body["kind"] == SECRET else body
+        if values is None or body["kind"] != SECRET:
+            return body
+        return with_values(body, values)
 
     async with await ctx.projection(fill=fill) as projection:
         content = None
@@ -55,20 +58,23 @@ def waiting(message: str) -> Decision:
 
 
 async def _values(ctx: ServiceContext) -> Values | None:
-    """The values of the source Secret, or None if the password or the credential's secret is missing."""
+    """Returns the values of the source Secret, or None if the password or the credential's secret is missing."""
     if ctx.account.delivers_password:
-        secret, id_ = await password_of(ctx), ""
+        secret = await read_password(ctx)
+        credential_id = ""
     else:
         live = ctx.status.application_credential or CredentialStatus()
-        secret, id_ = await read_value(ctx, ctx.children, f"{VALUE}{live.generation}", "value"), live.id or ""
+        secret = await read_value(ctx, ctx.children, f"{VALUE}{live.generation}", "value")
+        credential_id = live.id or ""
     if not secret:
         return None
     consumer = await consumer_of(ctx, ctx.spec.secret, secret, ctx.inputs.ref.namespace)
-    login = delivery.login(ctx.order, ctx.account, consumer.cloud, secret, id_)
+    login = delivery.login(ctx.order, ctx.account, consumer.cloud, secret, credential_id)
     return {**login, **consumer.additional(login)}
 
 
-async def password_of(ctx: ServiceContext) -> str:
+async def read_password(ctx: ServiceContext) -> str:
+    """Reads the password of the generation in the status. Empty if its Secret is missing."""
     return await read_value(ctx, ctx.children, f"{STEM}{ctx.status.password_generation or 1}", "password")
 
 

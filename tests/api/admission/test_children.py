@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -26,12 +27,8 @@ KINDS = {**ELSEWHERE, **KORC}
 def here(reg: ServiceOrder, namespace: str) -> ServiceOrder:
     """The same registration with plane and order in the one namespace that the test has."""
     meta = reg.plane.metadata.model_copy(update={"namespace": namespace})
-    return reg.model_copy(
-        update={
-            "ref": reg.ref.model_copy(update={"namespace": namespace}),
-            "plane": reg.plane.model_copy(update={"metadata": meta}),
-        }
-    )
+    ref = reg.ref.model_copy(update={"namespace": namespace})
+    return replace(reg, ref=ref, plane=reg.plane.model_copy(update={"metadata": meta}))
 
 
 def kept(live: Any, wanted: Any) -> bool:

@@ -130,7 +130,7 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
         text = ast.unparse(node) if is_read else ""
         if text in known:
             yield from product(around(node, types), known[text])
-        elif text == "scope_of":
+        elif text == "project_scope":
             of_project = (membership.PROJECT_NOT_FOUND, membership.PLANE_MISMATCH, membership.WAITING_FOR_PROJECT)
             yield from product([backup.DELIVERY_READY], (*of_project, membership.NO_ROLE))
         elif text.startswith("gates."):

@@ -43,4 +43,5 @@ def test_a_password_keeps_its_generation(lost: str) -> None:
         live.put(user, *DONE, id_="u", resource={"appliedPasswordRef": secret})
     status = KeystoneUserStatus(password_generation=None if lost == "status" else 5)
     delivered = reference(SECRET, "team-a", "delivered")
-    assert schedule.lowest(made, KeystoneUserSpec.model_validate(MINIMAL), status, delivered, live.seen) == 5
+    wanted = schedule.wanted_generation(made, KeystoneUserSpec.model_validate(MINIMAL), status, delivered, live.seen)
+    assert wanted.lowest == 5

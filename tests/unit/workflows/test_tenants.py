@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 from datetime import timedelta
 from fractions import Fraction
 from typing import Any
@@ -239,7 +240,7 @@ def test_the_password_after_generation_4(
 @pytest.mark.row("A14")
 def test_first_rotations_of_existing_accounts_are_spread_over_one_interval() -> None:
     account = Account.model_validate({"project": {"name": "p"}, "rotation": {"mode": "Scheduled", "interval": "10h"}})
-    orders = (Live().reg.model_copy(update={"uid": f"uid-{number}"}) for number in range(100))
+    orders = (replace(Live().reg, uid=f"uid-{number}") for number in range(100))
     starts = [rotation.scheduled_from(each, account, AccountStatus(password_generation=1), NOW) for each in orders]
     assert {start and (NOW - start) // HOUR for start in starts} == set(range(10))
 

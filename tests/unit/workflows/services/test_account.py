@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -204,7 +205,7 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
     live = Live(plane(domainName=then))
     whole(live, user)
     says(decided(live, user), "AccountProvisioned")
-    live.reg = live.reg.model_copy(update={"plane": plane(domainName=now)})
+    live.reg = replace(live.reg, plane=plane(domainName=now))
     says(decided(live, user), "AccountProvisioned")
     # A re-created user goes into the project's domain.
     live.drop(manifests.user(live.reg, user, 1, None))

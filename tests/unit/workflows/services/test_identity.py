@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -16,7 +17,7 @@ from workflows.children.removal import decide_removal
 from workflows.keystoneservice import delivery, identity, manifests, sweep
 from workflows.keystoneservice.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
-from workflows.keystoneservice.identity import Claims, Replaced
+from workflows.keystoneservice.identity import FormerIdentity
 from workflows.reconcile.decision import Act, Decision
 
 ENTRY = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
@@ -55,11 +56,11 @@ def held(user: Account = USER) -> frozenset[str]:
     return frozenset({manifests.user_claim(reg, user), manifests.project_claim(reg, user)})
 
 
-def replaced(live: Live, user: Account, claims: Claims = frozenset()) -> Replaced:
-    return identity.replaced("account", live.reg, spec(None, user), live.seen, claims)
+def replaced(live: Live, user: Account, claims: frozenset[str] = frozenset()) -> FormerIdentity:
+    return identity.former_identity(live.reg, user, live.seen, claims)
 
 
-def decided(live: Live, user: Account, claims: Claims = frozenset()) -> Decision:
+def decided(live: Live, user: Account, claims: frozenset[str] = frozenset()) -> Decision:
     gone, declared = replaced(live, user, claims), spec(ENTRY, user)
     marks, kinds = manifests.marks(live.reg.ref, live.reg.uid), sweep.OF_DECLARED_ACCOUNT
 
@@ -67,22 +68,21 @@ def decided(live: Live, user: Account, claims: Claims = frozenset()) -> Decision
         return name not in gone.names and sweep.keeps(live.reg.ref, declared)(name)
 
     swept = once_proved(lambda seen: decide_removal(kinds, marks, live.reg.plane, seen, keeps), live.seen)
-    return decide_account(live.reg, user, AccountStatus(password_generation=1), live.seen, swept, gone.was)
+    return decide_account(live.reg, user, AccountStatus(password_generation=1), live.seen, swept, gone.description)
 
 
-@pytest.mark.parametrize("claims", [None, frozenset()])
-def test_what_is_declared_is_no_other(claims: Claims) -> None:
-    assert replaced(there(), USER, claims) == Replaced()
+def test_what_is_declared_is_no_other() -> None:
     other = account("reader", create=True, domainName="Other")
-    assert replaced(there(other), other, claims) == Replaced()
-    assert identity.replaced("catalog", registration(), spec(ENTRY, None), there().seen, claims) == Replaced()
+    for live, block in ((there(), USER), (there(other), other), (there(), ENTRY)):
+        assert not identity.may_have_former_identity(live.reg, block, live.seen)
+        assert identity.former_identity(live.reg, block, live.seen, frozenset()) == FormerIdentity()
 
 
 @pytest.mark.row("S13")
 def test_another_user_goes_with_its_passwords_and_bindings_before_the_new_one_is_probed() -> None:
     live, new = there(), account("reader", create=True, userName="newer")
     assert replaced(live, new, held()).names == BOUND
-    assert replaced(live, new) == Replaced(), "who claimed nothing did not make it under that name"
+    assert replaced(live, new) == FormerIdentity(), "who claimed nothing did not make it under that name"
     decision = decided(live, new, held())
     assert decision.verdict.reason == "WaitingForServiceAccounts"
     assert "user 'images'" in decision.verdict.message
@@ -126,9 +126,9 @@ def test_another_service_goes_with_its_endpoints() -> None:
     swept = once_proved(lambda seen: decide_removal(sweep.CATALOG, marks, live.reg.plane, seen, keeps), live.seen)
     for new in (catalog(serviceName="newer"), catalog(serviceType="volume")):
         made = frozenset({manifests.entry(live.reg, ENTRY).claim})
-        gone = identity.replaced("catalog", live.reg, spec(new, None), live.seen, made)
+        gone = identity.former_identity(live.reg, new, live.seen, made)
         assert gone.names == {f"{P}service", f"{P}endpoint-public"}
-        decision = decide_catalog(live.reg, new, live.seen, swept, gone.was)
+        decision = decide_catalog(live.reg, new, live.seen, swept, gone.description)
         assert decision.verdict.reason == "WaitingForCatalog"
         assert "service 'images' of type 'image'" in decision.verdict.message
         assert {(act, name) for act, _, name in does(decision)} == {(Act.DELETE, f"{P}endpoint-public")}
@@ -140,17 +140,17 @@ def test_what_somebody_edited_is_put_right_where_the_order_holds_the_claim() -> 
     live = there()
     edited = manifests.user(live.reg, account(create=True, userName="theirs"), 1, "1")
     live.put(edited, *DONE, id_="user-0")
-    assert replaced(live, USER, frozenset({manifests.user_claim(live.reg, USER)})) == Replaced()
-    assert replaced(live, USER) == Replaced(), "nor does a user go where nothing is claimed at all"
+    assert replaced(live, USER, frozenset({manifests.user_claim(live.reg, USER)})) == FormerIdentity()
+    assert replaced(live, USER) == FormerIdentity(), "nor does a user go where nothing is claimed at all"
     service = manifests.entry(live.reg, catalog(serviceName="theirs")).service
     live.put(service, *DONE, id_="service-0")
     ours = frozenset({manifests.entry(live.reg, ENTRY).claim})
-    assert identity.replaced("catalog", live.reg, spec(ENTRY, None), live.seen, ours) == Replaced()
-    assert identity.replaced("catalog", live.reg, spec(ENTRY, None), live.seen, frozenset()) == Replaced()
+    assert identity.former_identity(live.reg, ENTRY, live.seen, ours) == FormerIdentity()
+    assert identity.former_identity(live.reg, ENTRY, live.seen, frozenset()) == FormerIdentity()
 
 
 def test_a_name_that_keystone_takes_for_the_same_is_no_other() -> None:
-    assert replaced(there(), account("reader", create=True, userName="IMAGES")) == Replaced()
+    assert replaced(there(), account("reader", create=True, userName="IMAGES")) == FormerIdentity()
 
 
 def test_an_import_is_what_it_was_asked_and_has_found() -> None:
@@ -158,35 +158,37 @@ def test_an_import_is_what_it_was_asked_and_has_found() -> None:
     live = there(referenced)
     asked = manifests.project(live.reg, account(project="theirs"))
     live.put(manifests.project(live.reg, referenced), *DONE, id_="project-0", resource={"name": "renamed-since"})
-    assert replaced(live, referenced, held(referenced)) == Replaced(), "a rename in Keystone is nobody's other order"
+    assert replaced(live, referenced, held(referenced)) == FormerIdentity(), (
+        "a rename in Keystone is nobody's other order"
+    )
     live.put(asked, *DONE, id_="project-0", resource={"name": "service"})
-    assert replaced(live, referenced) == Replaced()
+    assert replaced(live, referenced) == FormerIdentity()
     live.put(asked, *DONE, id_="project-0", resource={"name": "theirs"})
     assert f"{P}project" in replaced(live, referenced).names
     live.put(asked)
-    assert replaced(live, referenced) == Replaced(), "one that has found nothing looks for another"
+    assert replaced(live, referenced) == FormerIdentity(), "one that has found nothing looks for another"
 
 
 def test_an_admin_domain_that_was_renamed_is_told_from_another_domain_by_the_claim() -> None:
     """Both look alike: a user in the plane's import, and an account that names another domain than the plane's."""
     live = there(domainName="Default")
-    live.reg = live.reg.model_copy(update={"plane": plane(domainName="Ops")})
+    live.reg = replace(live.reg, plane=plane(domainName="Ops"))
     named = account("reader", create=True, domainName="Default")
-    assert replaced(live, named, None).names, "to be asked"
-    assert replaced(live, named, frozenset({manifests.user_claim(live.reg, named)})) == Replaced()
+    assert identity.may_have_former_identity(live.reg, named, live.seen), "to be asked"
+    assert replaced(live, named, frozenset({manifests.user_claim(live.reg, named)})) == FormerIdentity()
     live = there(domainName="Default")
     moved = account("reader", create=True, domainName="Ops")
     former = frozenset({manifests.user_claim(live.reg, USER)})
-    assert former < set(identity.deciding_claims("account", live.reg, spec(None, moved), live.seen))
+    assert former < set(identity.deciding_claims(live.reg, moved, live.seen))
     assert replaced(live, moved, former).names == {f"{P}project"} | BOUND
-    assert replaced(live, moved, frozenset()) == Replaced(), "nobody can tell, so nothing goes"
+    assert replaced(live, moved, frozenset()) == FormerIdentity(), "nobody can tell, so nothing goes"
 
 
 def test_strangers_objects_are_nobodys_identity() -> None:
     live = Live()
     body = manifests.user(live.reg, account(userName="other"), 1, "1")
     live.put(body, *DONE, id_="x", labels={})
-    assert replaced(live, USER) == Replaced()
+    assert replaced(live, USER) == FormerIdentity()
 
 
 def test_a_domain_that_was_renamed_in_keystone_takes_nothing_along() -> None:
@@ -195,5 +197,5 @@ def test_a_domain_that_was_renamed_in_keystone_takes_nothing_along() -> None:
     body = manifests.domain(live.reg, named)
     assert body is not None
     live.put(body, *DONE, id_="domain-0", resource={"name": "corp-new"})
-    assert replaced(live, named, frozenset()) == Replaced()
-    assert replaced(live, named, held(named)) == Replaced()
+    assert replaced(live, named, frozenset()) == FormerIdentity()
+    assert replaced(live, named, held(named)) == FormerIdentity()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -223,7 +224,7 @@ def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
 def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bool) -> None:
     """Nothing else changes, because new labels would make External Secrets push and fetch again."""
     live = Live()
-    live.reg = live.reg.model_copy(update={"namespace_uid": "n-1"})
+    live.reg = replace(live.reg, namespace_uid="n-1")
     whole(live)
     says(decided(live), "AccountProvisioned")
     marks: dict[str, Any] = {} if labelled else {"labels": {}}
@@ -340,7 +341,7 @@ def test_an_upgrade_causes_no_fetch_for_inherited_labels_and_a_later_change_does
     live.children[name] = source.model_copy(update={"metadata": old})
 
     def labelled(value: str) -> Decision:
-        live.reg = live.reg.model_copy(update={"inherited": Inherited(labels={"cost-center": value})})
+        live.reg = replace(live.reg, inherited=Inherited(labels={"cost-center": value}))
         (write,) = decided(live).writes
         assert (write.kind, write.body["metadata"]["labels"]["cost-center"]) == (SECRET, value)
         live.put(write.body, data=content().source)

@@ -106,9 +106,9 @@ def test_a_block_is_swept_once_its_condition_is_true_for_the_order_as_it_is() ->
         (gates.undeclared("account"), True),
         (verdict("AccountReady", False, "WaitingForServiceAccounts"), False),
     ):
-        assert gates.swept(status(REGISTERED, account), 1, "account") is swept
-        assert not gates.swept(status(REGISTERED, account), 2, "account"), "the spec has changed since"
-    assert not gates.swept({}, 1, "account")
+        assert gates.was_swept(status(REGISTERED, account), 1, "account") is swept
+        assert not gates.was_swept(status(REGISTERED, account), 2, "account"), "the spec has changed since"
+    assert not gates.was_swept({}, 1, "account")
 
 
 @pytest.mark.row("S13", "S03")
@@ -116,4 +116,4 @@ def test_a_block_is_swept_once_its_condition_is_true_for_the_order_as_it_is() ->
 def test_what_a_gate_says_of_an_undeclared_block_is_no_proof_that_it_was_swept(reason: str) -> None:
     """The block may have been taken out of the order while the gate was shut: its children are there still."""
     frozen = status(verdict("CatalogReady", False, reason), gates.undeclared("account"))
-    assert not gates.swept(frozen, 1, "account")
+    assert not gates.was_swept(frozen, 1, "account")

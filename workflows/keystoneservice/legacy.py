@@ -1,0 +1,50 @@
+"""Serves the deliveries and the workflow histories of KeystoneServices that earlier releases have left.
+
+Those releases did not copy the order's labels and annotations to the ExternalSecret. Adding them makes External Secrets
+fetch from OpenBao, and an upgrade must not cause a fetch for every order at once. So they are *deferred*: the
+ExternalSecret gets them with its next write, or once the order's labels or annotations are edited.
+"""
+
+from __future__ import annotations
+
+from workflows.declaration.steps import Step
+from workflows.keystoneservice import delivery, gates
+from workflows.keystoneservice.manifests import ServiceOrder
+from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.verdict import Outcome
+
+DEFERRED = "c5c3.io/deferred-metadata"
+"""Annotation of the source Secret: the digest of the order's labels and annotations at the time of the upgrade."""
+
+
+def is_metadata_deferred(order: ServiceOrder, seen: Seen) -> bool:
+    """True if an earlier release has made the delivery, and the order's labels and annotations are unchanged since."""
+    source = seen.of(delivery.source_secret(order))
+    digest = order.inherited.digest
+    if source is None or not digest:
+        return False
+    # Only earlier releases set `blockOwnerDeletion`. The write that clears it adds the annotation.
+    if any(owner.get("controller") and owner.get("blockOwnerDeletion") for owner in source.metadata.owner_references):
+        return True
+    return source.metadata.annotations.get(DEFERRED) == digest
+
+
+def with_deferral_recorded(source: Body, order: ServiceOrder, seen: Seen) -> Body:
+    """Adds the annotation `DEFERRED` to the source Secret's manifest while the metadata is deferred."""
+    if not is_metadata_deferred(order, seen):
+        return source
+    return Inherited(annotations={DEFERRED: order.inherited.digest}).onto(source)
+
+
+def outcome_without_activity(step: Step, order: OrderSeen) -> Outcome | None:
+    """Returns the outcome of a step for which earlier releases ran no activity. None for any other step.
+
+    They skipped the steps of a block that the spec does not declare, once its children were gone.
+    """
+    outcome = step.condition.undeclared(order.spec)
+    if outcome is None:
+        return None
+    are_children_gone = all(gates.was_swept(order.status, order.generation, block) for block in outcome.fields)
+    return outcome if are_children_gone else None

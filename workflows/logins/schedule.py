@@ -1,0 +1,85 @@
+"""Decides when a user needs a new password, for a KeystoneUser and for the account of a KeystoneService.
+
+Keystone holds one password for each user, so a new one ends the old one at once. Each kind therefore checks that it
+could deliver a password before a scheduled rotation begins. The kinds also keep their own status fields and their own
+annotation for a request, and pass the values to these functions.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from enum import Enum
+
+from workflows.api.child import Child
+from workflows.api.rotation import Schedule, whole_seconds
+from workflows.children.manifests import Manifests
+from workflows.keystone import korc
+from workflows.logins import passwords
+from workflows.reconcile.observed import Body, Seen
+
+_SHORTEST_LIFE = timedelta(seconds=30)
+
+
+class RotationCause(Enum):
+    """Why a user needs a new password."""
+
+    NONE = "it needs none"
+    REQUESTED = "a person or a CredentialRotation has asked for one"
+    UNUSABLE = "the current one is lost, may never have been set, or is known to an earlier order's owner"
+    SCHEDULED = "the time of the next rotation has come"
+
+
+def rotation_cause(
+    children: Manifests, user: Child, delivered: Body, seen: Seen, *, requested: bool, scheduled: bool
+) -> RotationCause:
+    """Returns the first reason for which this K-ORC User needs a new password.
+
+    delivered  the Secret in the order's namespace
+    requested  the kind's annotation or spec asks for a new password
+    scheduled  the result of `is_due`
+    """
+    if not passwords.applied_password(user):
+        return RotationCause.NONE  # K-ORC may record the first password that it reads without setting it in Keystone
+    if requested:
+        return RotationCause.REQUESTED
+    if passwords.is_unusable(children, user, delivered, seen):
+        return RotationCause.UNUSABLE
+    if scheduled:
+        return RotationCause.SCHEDULED
+    return RotationCause.NONE
+
+
+def next_rotation(
+    schedule: Schedule, user: Child | None, set_at: datetime | None, counted_from: datetime | None = None
+) -> datetime | None:
+    """Returns the time of the next rotation, which is early if the password would expire. None without a schedule.
+
+    set_at        when the current password was set
+    counted_from  when the running interval began, if not at `set_at`
+    """
+    scheduled = schedule.after(counted_from or set_at)
+    if scheduled is None or user is None:
+        return scheduled
+    early = before_expiry(user, set_at)
+    return min(scheduled, early) if early else scheduled
+
+
+def before_expiry(user: Child, set_at: datetime | None) -> datetime | None:
+    """Returns the time at which to replace a password that Keystone lets expire. None if it does not expire."""
+    expiry = korc.password_expiry(user)
+    if expiry is None or set_at is None:
+        return None
+    life = expiry - set_at
+    if life < _SHORTEST_LIFE:
+        # With `change_password_upon_first_use`, every password expires as it is set. The next one would be no better.
+        return None
+    return whole_seconds(expiry - life / 5)  # the last fifth is left for repairs
+
+
+def is_due(children: Manifests, user: Child, at: datetime | None, reported: int | None, now: datetime) -> bool:
+    """True if the rotation that is scheduled for `at` may begin. `reported` is the generation in the order's status."""
+    if at is None or at > now:
+        return False
+    # While the status or Keystone lags behind the User, `at` belongs to the rotation that has just happened.
+    current = passwords.generation_of(user)
+    return reported == current and passwords.is_applied(children, user, current)
