@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from workflows.controlplane.workflow import ControlPlane
+from workflows.controlplane.workflow import ControlPlane as ControlPlaneWorkflow
 from workflows.credentialrotation.workflow import CredentialRotation
 from workflows.declaration.kind import Registry
 from workflows.keystoneapplicationcredential.teardown import KeystoneApplicationCredentialTeardown
@@ -45,5 +45,5 @@ REGISTRY = Registry(
 
 
 def with_planes(namespaces: Collection[str]) -> Registry:
-    """The kinds of orders, and the ControlPlanes of these namespaces."""
-    return Registry(*REGISTRY.workflows, ControlPlane, only_in={ControlPlane.kind.name: namespaces})
+    """Returns a registry that also serves the ControlPlanes of these namespaces."""
+    return Registry(*REGISTRY.workflows, ControlPlaneWorkflow, only_in={ControlPlaneWorkflow.kind.name: namespaces})

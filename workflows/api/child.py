@@ -1,4 +1,4 @@
-"""The fields that decisions read of a child. All kinds share this envelope."""
+"""The fields of a child that decisions read. One model serves all kinds of children."""
 
 from __future__ import annotations
 

@@ -100,7 +100,8 @@ class ControlPlane(Model):
     @property
     def issues_credentials(self) -> bool:
         """True if OpenBao issues the credentials of the shared database."""
-        keystone, shared = self.spec.services.keystone, self.spec.infrastructure.database
+        keystone = self.spec.services.keystone
+        shared = self.spec.infrastructure.database
         if self.external or keystone.dedicated_backing_services.database or shared is None:
             return False
         mode = keystone.database_credentials_mode or shared.credentials_mode or "Dynamic"
@@ -121,18 +122,19 @@ class ControlPlane(Model):
         return self.auth_url_from("")
 
     def auth_url_from(self, cluster: str) -> str:
-        """Keystone's URL for clients on this cluster; empty if the spec provides no address."""
+        """Returns Keystone's URL for clients on this cluster, or "" if the spec provides no address."""
         keystone = self.spec.services.keystone
         if self.external:
             return self.auth_url
         if cluster == self.keystone_cluster:
             return f"http://{self.metadata.name}-keystone.{self.keystone_namespace}.svc:5000/v3"
-        routed = f"https://{keystone.gateway.hostname}/v3" if keystone.gateway.hostname else ""
-        return keystone.public_endpoint or routed
+        if keystone.public_endpoint:
+            return keystone.public_endpoint
+        return f"https://{keystone.gateway.hostname}/v3" if keystone.gateway.hostname else ""
 
     @property
     def keystone_bundle(self) -> tuple[str, SecretKeyRef]:
-        """The field that names the CA of an External or a placed Keystone, and its value."""
+        """Path and value of the field that names Keystone's CA. A Keystone on the management cluster has none."""
         keystone = self.spec.services.keystone
         if self.external:
             return "spec.services.keystone.external.caBundleSecretRef", keystone.external.ca_bundle_secret_ref
@@ -140,7 +142,7 @@ class ControlPlane(Model):
         return "spec.services.keystone.caBundleSecretRef", ref
 
     def interface_from(self, cluster: str) -> str:
-        """The catalog's interface for clients on this cluster."""
+        """Returns the catalog interface, such as `internal`, that clients on this cluster are to use."""
         if self.external:
             return self.endpoint_type
         return "internal" if cluster == self.keystone_cluster else "public"
@@ -174,7 +176,7 @@ class ControlPlane(Model):
 
     @property
     def domain_handle(self) -> str:
-        """The plane's Domain import of its admin domain."""
+        """The name of the K-ORC Domain that imports the plane's admin domain."""
         return f"{self.metadata.name}-domain-default"
 
     @property
@@ -199,14 +201,16 @@ class ControlPlane(Model):
     @property
     def admin_credential_ready_since(self) -> datetime | None:
         condition = find(self.status.conditions, ADMIN_CREDENTIAL_READY)
-        return condition.last_transition_time if condition and self.admin_credential_ready else None
+        if condition is None or condition.status != "True":
+            return None
+        return condition.last_transition_time
 
     @property
     def paused(self) -> bool:
         return self.metadata.annotations.get(PAUSED) == "true"
 
     def lean(self) -> ControlPlane:
-        """The plane without the fields that gates and decisions ignore, to keep histories small."""
+        """Returns the plane without the fields that gates and decisions ignore, to keep histories small."""
         annotations = {key: value for key, value in self.metadata.annotations.items() if key in (PAUSED, ACCEPT)}
         meta = self.metadata.model_copy(
             update={
@@ -217,12 +221,12 @@ class ControlPlane(Model):
                 "managed_fields": (),
             }
         )
-        conditions = tuple(each.model_copy(update={"message": ""}) for each in self.status.conditions)
+        conditions = tuple(condition.model_copy(update={"message": ""}) for condition in self.status.conditions)
         status = self.status.model_copy(update={"conditions": conditions})
         return self.model_copy(update={"metadata": meta, "status": status})
 
     def assignment(self, namespace: str, cluster: str) -> NamespaceAssignment | None:
-        """The entry of `spec.namespaceAssignments` for exactly this namespace on exactly this cluster.
+        """Returns the entry of `spec.namespaceAssignments` for this namespace on this cluster, or None.
 
         Of several such entries the first counts. The others grant nothing.
         """
@@ -232,7 +236,7 @@ class ControlPlane(Model):
         return None
 
     def duplicate_assignments(self) -> list[tuple[str, str]]:
-        """Namespace and cluster of each assignment that has more than one entry, in the order of the list."""
+        """Returns namespace and cluster of each assignment that is listed more than once."""
         counts = Counter(entry.place for entry in self.spec.namespace_assignments)
         return [place for place, count in counts.items() if count > 1]
 
@@ -240,7 +244,7 @@ class ControlPlane(Model):
         return self.assignment(namespace, cluster) is not None
 
     def registers(self, namespace: str) -> bool:
-        """Whether services of this namespace may be registered: the plane's own, its services', or a listed one."""
+        """True if a KeystoneService may be in this namespace: the plane's own, a service's, or an allowed one."""
         allowed = self.spec.korc.service_registrations.allowed_namespaces
         return namespace == self.namespace or namespace in self.spec.services.namespaces or namespace in allowed
 
@@ -252,7 +256,7 @@ ACCEPT = "c5c3.io/accept-keystone"
 
 
 def narrowed(plane: ControlPlane, entries: Iterable[NamespaceAssignment], allowed: Iterable[str]) -> ControlPlane:
-    """The plane with only these `namespaceAssignments` and `allowedNamespaces`."""
+    """Returns the plane with only these `namespaceAssignments` and `allowedNamespaces`."""
     registrations = plane.spec.korc.service_registrations.model_copy(update={"allowed_namespaces": tuple(allowed)})
     korc = plane.spec.korc.model_copy(update={"service_registrations": registrations})
     spec = plane.spec.model_copy(update={"korc": korc, "namespace_assignments": tuple(entries)})
@@ -260,9 +264,9 @@ def narrowed(plane: ControlPlane, entries: Iterable[NamespaceAssignment], allowe
 
 
 def plane_for(raw: Mapping[str, Any], namespace: str, cluster: str) -> ControlPlane:
-    """Parses the plane for the orders of one namespace on one cluster: lean, and with their consents only.
+    """Parses the plane for one namespace on one cluster, without the entries about other namespaces.
 
-    The other entries are not parsed, because that would cost more than the rest of an admission.
+    Parsing all entries would cost more than the rest of an admission.
     """
     spec = raw.get("spec") or {}
     entries = [entry for entry in spec.get("namespaceAssignments") or () if entry["namespace"] == namespace]
@@ -273,13 +277,13 @@ def plane_for(raw: Mapping[str, Any], namespace: str, cluster: str) -> ControlPl
 
 
 def allowed_namespaces(spec: Mapping[str, Any]) -> list[str]:
-    """`korc.serviceRegistrations.allowedNamespaces` of a plane's unparsed spec."""
+    """Returns `korc.serviceRegistrations.allowedNamespaces` of a plane's unparsed spec."""
     registrations = (spec.get("korc") or {}).get("serviceRegistrations") or {}
     return registrations.get("allowedNamespaces") or []
 
 
 def without_consents(spec: Mapping[str, Any]) -> dict[str, Any]:
-    """A plane's unparsed spec without the two lists that grow with the number of tenants."""
+    """Returns a plane's unparsed spec without its two lists of namespaces, which grow with the tenants."""
     rest = {field: value for field, value in spec.items() if field != "namespaceAssignments"}
     if korc := spec.get("korc"):
         rest["korc"] = {field: value for field, value in korc.items() if field != "serviceRegistrations"}

@@ -25,12 +25,12 @@ NAMESPACE_LABEL = "c5c3.io/lockout-namespace"
 REQUEST = "c5c3.io/lockout-request"
 REPORT = "c5c3.io/lockout-report"
 INTACT = "c5c3.io/lockout-intact"
-"""The worker's record of the paused orders that had all they ordered. It outlasts the requests."""
+"""The worker's record of the paused orders that were fully provisioned before the lockout. Requests keep it."""
 UNREADY = "c5c3.io/lockout-unready"
-"""Likewise, its record of the orders that were not Ready."""
+"""The worker's record of the orders that were not Ready before the lockout."""
 
 WHOLE_ORDER = "the order"
-"""`Access.what` of an entry on the order itself."""
+"""The `what` of an `Access` that is about a whole order, and not about one of its credentials."""
 
 _REQUESTED = {"plane_namespace", "namespace", "cluster", "undo", "since", "requested"}
 _LISTED = 200
@@ -39,7 +39,7 @@ _LONGEST_MESSAGE = 500
 
 
 class Access(Model):
-    """One kind of access that a lockout takes or gives back.
+    """One entry of a lockout's report: a user or credential whose access is taken or given back.
 
     order    such as `KeystoneUser shop-owner`
     what     such as `user shop-owner`
@@ -88,13 +88,13 @@ class Report(Model):
 
     @property
     def text(self) -> str:
-        """The annotation's value."""
+        """The report as JSON, for the Lease's annotation."""
         return self.model_dump_json(by_alias=True, exclude_defaults=True)
 
     def listing(self, accesses: Sequence[Access]) -> Self:
-        """The report with these entries, at a bounded size. Those that are done are the first to be omitted."""
-        ranked = sorted(accesses, key=lambda each: (each.done, each.final, each.order, each.what))
-        listed = [each.model_copy(update={"message": shortened(each.message)}) for each in ranked[:_LISTED]]
+        """Returns the report with these entries. If there are too many, those that are done are omitted first."""
+        ranked = sorted(accesses, key=lambda access: (access.done, access.final, access.order, access.what))
+        listed = [access.model_copy(update={"message": shortened(access.message)}) for access in ranked[:_LISTED]]
         return self.model_copy(update={"accesses": tuple(listed), "omitted": len(ranked) - len(listed)})
 
 
@@ -127,7 +127,7 @@ class Lockout(Model):
 
     @classmethod
     def of(cls, lease: Mapping[str, Any]) -> Self | None:
-        """None unless the Lease has a request, the name that belongs to it, and the plane's namespace."""
+        """Parses a lockout's Lease. Returns None if it has no valid request, or is not where its request belongs."""
         meta = lease["metadata"]
         annotations = meta.get("annotations") or {}
         try:
@@ -136,7 +136,7 @@ class Lockout(Model):
             return None
         if (meta.get("namespace"), meta["name"]) != (lockout.plane_namespace, lockout.name):
             return None
-        read = {
+        from_lease = {
             "other_names": frozenset(),
             "uid": meta.get("uid", ""),
             "resource_version": meta.get("resourceVersion", ""),
@@ -144,7 +144,7 @@ class Lockout(Model):
             "intact": frozenset(annotations.get(INTACT, "").split()),
             "unready": frozenset(annotations[UNREADY].split()) if UNREADY in annotations else None,
         }
-        return lockout.model_copy(update=read)
+        return lockout.model_copy(update=from_lease)
 
     @property
     def cluster_names(self) -> frozenset[str]:
@@ -169,7 +169,7 @@ class Lockout(Model):
 
     @property
     def settled(self) -> bool:
-        """True once the request is carried out as far as it can be."""
+        """True once the worker has finished taking the access, or giving it back."""
         return self.phase in (Phase.TAKEN, Phase.RESTORED)
 
     @property
@@ -178,7 +178,7 @@ class Lockout(Model):
         return f"c5c3-orders revoke {self.namespace}{cluster} --undo"
 
     def lease(self) -> dict[str, Any]:
-        """The Lease with this request. As a merge patch, it replaces the request of an existing one."""
+        """Returns the Lease with this request. As a merge patch, it replaces the request of an existing Lease."""
         request = self.model_dump_json(by_alias=True, include=_REQUESTED)
         labels = {**LABELS, NAMESPACE_LABEL: self.namespace}
         meta = {"name": self.name, "namespace": self.plane_namespace, "labels": labels}
@@ -191,7 +191,7 @@ def lease_name(plane_namespace: str, namespace: str, cluster: str) -> str:
 
 
 def version_of(uid: str, generation: int) -> str:
-    """Identifies an order's spec."""
+    """Returns `uid/generation`, which identifies one version of an order's spec."""
     return f"{uid}/{generation}"
 
 
@@ -200,6 +200,7 @@ def shortened(message: str) -> str:
 
 
 def _answer(text: str, requested: datetime) -> Report | None:
+    """Parses a report. Returns None if it is invalid, or answers an earlier request."""
     try:
         report = Report.model_validate_json(text)
     except ValidationError:

@@ -51,21 +51,21 @@ class Meta(Model):
     managed_fields: tuple[dict[str, Any], ...] = ()
 
     def setters(self, finalizer: str) -> frozenset[str]:
-        """The field managers of this finalizer. Server-side apply removes it only after all of them drop it."""
-        found = set()
-        for each in self.managed_fields:
-            fields = (each.get("fieldsV1") or {}).get("f:metadata") or {}
+        """Returns the field managers of this finalizer. Server-side apply removes it only after all have dropped it."""
+        managers = set()
+        for entry in self.managed_fields:
+            fields = (entry.get("fieldsV1") or {}).get("f:metadata") or {}
             if f'v:"{finalizer}"' in (fields.get("f:finalizers") or {}):
-                found.add(str(each.get("manager")))
-        return frozenset(found)
+                managers.add(str(entry.get("manager")))
+        return frozenset(managers)
 
 
 def find(conditions: tuple[Condition, ...], type_: str) -> Condition | None:
-    """The condition of that type, if there is one."""
+    """Returns the condition of that type, or None."""
     return next((condition for condition in conditions if condition.type == type_), None)
 
 
 def is_true(conditions: tuple[Condition, ...], type_: str) -> bool:
-    """Whether the condition of that type is there and True."""
+    """True if the condition of that type is present and True."""
     condition = find(conditions, type_)
     return condition is not None and condition.status == "True"

@@ -53,12 +53,13 @@ CLIENT_KEYS = ("tls.crt", "tls.key", "ca.crt")
 
 
 def creds_path(role: str) -> str:
-    """The path that issues a credential, a new SQL user on every read. Leases are revoked by this prefix."""
+    """Returns the path that issues a new SQL user on every read. It is also the prefix of those users' leases."""
     return f"{ENGINE}/creds/{role}"
 
 
 TAKEN = 1242
-"""MariaDB's error "Subquery returns more than 1 row". A role's statements raise it to answer no."""
+"""MariaDB's error "Subquery returns more than 1 row". A role's statements raise it to report a name that is taken."""
 
 
 ONBOARDING = "`c5c3-orders openbao setup-database-tenant`"
+"""The command that messages name if OpenBao is not set up for a plane's database."""

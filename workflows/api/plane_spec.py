@@ -10,7 +10,7 @@ from workflows.api.meta import Model
 
 
 class ClusterRef(Model):
-    """Names a registered target cluster."""
+    """Names a cluster: a registered target cluster, or in `clusterRef` a MariaDB or a RabbitmqCluster."""
 
     name: str = ""
 
@@ -115,14 +115,14 @@ class Services(Model):
     def _only_namespaces(cls, raw: Any) -> Any:
         if not isinstance(raw, dict):
             return raw
-        kept = {}
+        services = {}
         for service, spec in raw.items():
             match service, spec:
                 case "keystone", _:
-                    kept[service] = spec
+                    services[service] = spec
                 case _, {"namespace": {"name": str(name)}} if name:
-                    kept[service] = {"namespace": {"name": name}}
-        return kept
+                    services[service] = {"namespace": {"name": name}}
+        return services
 
     @property
     def namespaces(self) -> set[str]:
@@ -183,7 +183,7 @@ class Group(Model):
 
 
 class NamespaceAssignment(Model):
-    """The consent: orders from this namespace, on this cluster, are served."""
+    """The plane's consent to serve the orders of one namespace on one cluster."""
 
     namespace: str
     target_cluster_ref: ClusterRef = ClusterRef()

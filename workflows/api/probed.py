@@ -13,9 +13,10 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from workflows.api import legacy
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, ControlPlane
 from workflows.api.meta import Model, find
-from workflows.api.plane_spec import AdminCredential, ExternalKeystone, SecretKeyRef
+from workflows.api.plane_spec import AdminCredential, ExternalKeystone
 
 SUFFIX = "probed-login"
 """The Lease is `<plane>-probed-login`."""
@@ -50,7 +51,7 @@ def on_lease(lease: Mapping[str, Any] | None) -> ProbedLogin | None:
 
 
 def parsed(annotations: Mapping[str, str]) -> ProbedLogin | None:
-    """The record in a Lease's annotations. An unreadable one counts as missing, and the next probe replaces it."""
+    """Returns the record in a Lease's annotations, or None. The next probe replaces an unreadable record."""
     try:
         return ProbedLogin.model_validate_json(annotations.get(RECORD, ""))
     except ValidationError:
@@ -58,7 +59,7 @@ def parsed(annotations: Mapping[str, str]) -> ProbedLogin | None:
 
 
 def as_probed(plane: ControlPlane, record: ProbedLogin | None) -> ControlPlane:
-    """The served plane with its probed login in place of the one in its spec. All other fields are current."""
+    """Returns the plane with the recorded login in place of the login in its spec. All other fields are current."""
     if record is None:
         return _before_first_record(plane)
     korc = plane.spec.korc.model_copy(update={"admin_credential": record.admin_credential})
@@ -75,21 +76,10 @@ def is_true_for_spec(plane: ControlPlane) -> bool:
 
 
 def _before_first_record(plane: ControlPlane) -> ControlPlane:
-    """An earlier release has left a True condition without a record. It holds only for the spec that it was about."""
+    # Without a record, a True condition holds only for the spec that it was about.
     if plane.admin_credential_ready and not is_true_for_spec(plane):
-        waiting = {"status": "False", "reason": WAITING_FOR_KORC}
-        conditions = tuple(
-            condition.model_copy(update=waiting) if condition.type == ADMIN_CREDENTIAL_READY else condition
-            for condition in plane.status.conditions
-        )
-        plane = plane.model_copy(update={"status": plane.status.model_copy(update={"conditions": conditions})})
-
-    external = plane.spec.services.keystone.external
-    if not external.ca_bundle_secret_ref.name:
-        return plane
-    # The bundle can be edited without the spec. K-ORC's copy changes only after a probe.
-    copy = SecretKeyRef(name=plane.cred_ref["secretName"], key="cacert")
-    return _with_external(plane, external.model_copy(update={"ca_bundle_secret_ref": copy}))
+        plane = legacy.with_unready_admin(plane, WAITING_FOR_KORC)
+    return _with_external(plane, legacy.last_probed_keystone(plane))
 
 
 def _with_external(plane: ControlPlane, external: ExternalKeystone) -> ControlPlane:

@@ -27,10 +27,10 @@ class LiveCredential:
     """An order's credential, as its status shows it.
 
     generation  rises with each rotation; 0 before the first credential
-    id          tells it from an earlier one of the same generation, if the order's generations can begin again
+    id          distinguishes two credentials of one generation, for kinds whose generations can start at 1 again
     revoked     the credentials up to this generation are known to have ended
     waits       a rotation cannot begin before a running grace period ends
-    caveat      what outlives the end of a credential, as a sentence
+    caveat      a sentence on the access that remains after a credential is revoked
     """
 
     generation: int
@@ -40,5 +40,5 @@ class LiveCredential:
     caveat: str = ""
 
     def name(self, uid: str) -> str:
-        """The value of `ROTATE` or `ROTATE_NOW` for this credential of the order with this uid."""
+        """Returns the value of `ROTATE` or `ROTATE_NOW` that names this credential, such as `<uid>/3`."""
         return f"{uid}/{self.generation}/{self.id}".removesuffix("/")

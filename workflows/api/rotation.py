@@ -38,13 +38,13 @@ Generation = Annotated[int, AfterValidator(lambda number: max(number, 1))]
 
 
 class Schedule(Model):
-    """An `interval` of zero turns the schedule off. Passwords have no grace period."""
+    """A spec's `rotation` block. An `interval` of zero turns the schedule off. Passwords have no grace period."""
 
     interval: Duration = timedelta(hours=720)
     grace_period: Duration = timedelta(hours=24)
 
     def after(self, last: datetime | None) -> datetime | None:
-        """The time of the rotation that follows the one at `last`."""
+        """Returns when the rotation after the one at `last` is due, or None without a schedule or a last one."""
         return last + self.interval if last and self.interval else None
 
 

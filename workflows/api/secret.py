@@ -10,19 +10,19 @@ URL = "URL"
 
 
 class SecretSpec(Model):
-    """`caFile` is the path at which consumers mount the Secret's CA certificate."""
+    """The further formats of a delivered Secret. `caFile` is the path at which consumers mount its CA certificate."""
 
     formats: tuple[str, ...] = ()
     ca_file: str = ""
 
 
 class LoginSecretSpec(SecretSpec):
-    """For a Keystone login."""
+    """`spec.secret` of a Keystone login. `cloudName` is the name of its entry in `clouds.yaml`."""
 
     cloud_name: str = ""
 
 
 class UserSecretSpec(LoginSecretSpec):
-    """For a user's password, whose login is unscoped without a project."""
+    """`spec.secret` of a KeystoneUser. The login is scoped to `projectRef`, and unscoped without it."""
 
     project_ref: NameRef | None = None

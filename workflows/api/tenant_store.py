@@ -13,13 +13,16 @@ PLANE_NAME = "c5c3.io/controlplane-name"
 PLANE_NAMESPACE = "c5c3.io/controlplane-namespace"
 """The labels of the objects that a served plane has made, among them its stores."""
 MISSING_STORES = "Secret stores are missing:"
-"""Begins the last part of a served plane's condition. That part concerns no order, so its change signals none."""
+"""Begins the last part of a served plane's message. The watcher ignores that part, because no order depends on it."""
 
 
 def tenant_store(namespace: str, server: str, openbao_namespace: str | None = None) -> list[dict[str, Any]]:
-    """The ServiceAccount, client certificate and SecretStore through which a namespace reaches OpenBao."""
-    certificate, account = "eso-tenant-client-tls", "eso-tenant-auth"
-    name = f"{certificate}.{namespace}.svc"
+    """Returns the ServiceAccount, client certificate and SecretStore through which a namespace reaches OpenBao."""
+    certificate = "eso-tenant-client-tls"
+    account = "eso-tenant-auth"
+    common_name = f"{certificate}.{namespace}.svc"
+    if len(common_name) > 64:  # cert-manager refuses a longer one
+        common_name = certificate
 
     def meta(name: str) -> dict[str, str]:
         return {"namespace": namespace, "name": name}
@@ -45,7 +48,7 @@ def tenant_store(namespace: str, server: str, openbao_namespace: str | None = No
             "metadata": meta(certificate),
             "spec": {
                 "secretName": certificate,
-                "commonName": name if len(name) <= 64 else certificate,  # cert-manager refuses a longer one
+                "commonName": common_name,
                 "duration": "8760h",
                 "renewBefore": "720h",
                 "usages": ["client auth"],

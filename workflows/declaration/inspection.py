@@ -1,8 +1,8 @@
-"""A kind's inspection: a question to the external system about resources that their controller does not read again.
+"""A kind's inspection finds changes by hand in the external system, which the children's controller does not notice.
 
-It follows the steps as an activity of its own, and may turn their True verdicts False. It runs at a resync, and while a
-question is unfinished or a child has a finding. The steps report the latter from the children that they read anyway, so
-any other reconciliation costs nothing more.
+It follows the steps as an activity of its own, and may turn their True verdicts False. It runs at a resync, while an
+earlier inspection is unfinished, and while a child has a finding. The steps notice a finding on the children that they
+read anyway, so any other reconciliation costs nothing more.
 """
 
 from __future__ import annotations
@@ -32,7 +32,11 @@ class Inspector:
 
 @dataclass(frozen=True)
 class Inspection:
-    """`condition_of` returns the condition type for a child's findings, given the order's prefix; empty to skip it."""
+    """A kind's use of an inspector.
+
+    condition_of  returns the condition type that reports a child's findings, given the child and the order's name
+                  prefix. It returns "" for a child that is not inspected
+    """
 
     inspector: Inspector
     condition_of: Callable[[Child, str], str]

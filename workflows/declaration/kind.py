@@ -36,19 +36,23 @@ def _default_marks(order: OrderRef, _uid: str) -> Marks:
 
 
 def own_claim(_ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None = None) -> str:
-    """`Identity.claim` of a kind that claims no name. Its step calls `ctx.record_cluster()`."""
+    """Returns the name of a Lease that only records the order's cluster, as `Identity.claim`.
+
+    It is for the kinds that claim no name in Keystone. Their step creates the Lease by `ctx.record_cluster()`.
+    """
     return claim_name(order.plane_key, "Order", "", order.uid)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Identity:
-    """How an order recognizes what it has made.
+    """The functions by which an order recognizes what it has made.
 
-    marks  the labels and name prefix of the children, given the order and its uid
-    keeps  the children that spec and status declare. Any other child of the order requests a reconciliation
-    ids    the external ids in an order's status, by the kind of their child
-    claim  the Lease for the identity in an order's status; it finds the children after a cluster is renamed
-    cites  the external ids of other owners' resources in an order's status. Their deletion requests a reconciliation
+    marks  returns the labels and name prefix of the children, given the order and its uid
+    keeps  returns a test for the names of the children that spec and status declare. The watcher signals the order
+           when it has any other child
+    ids    returns the external ids in an order's status, by the kind of their child
+    claim  returns the name of the order's claim, by which it finds its children after its cluster is renamed
+    cites  returns the ids of other owners' resources that the status names. Their deletion signals the order
     """
 
     marks: Callable[[OrderRef, str], Marks] = _default_marks
@@ -75,7 +79,7 @@ class OrderKind:
     resource: Kind
     spec: type[Model]
     reasons: ModuleType
-    selects: Callable[[Body], bool] = lambda _found: True
+    selects: Callable[[Body], bool] = lambda _body: True
     plane: PlaneUse | None
     references: tuple[Reference, ...] = ()
     steps: tuple[Step, ...]
@@ -88,12 +92,19 @@ class OrderKind:
     cutoffs: tuple[Cutoff, ...] = ()
 
     def __post_init__(self) -> None:
-        """Children without a name reach their cluster by their kind, so that kind can be on one cluster only."""
-        for each in self.children:
-            remote = each.beside is Beside.KEYSTONE or (each.beside is Beside.ORDER and self.on_targets)
-            twice = any(other.resource == each.resource and other.beside is not each.beside for other in self.children)
-            if remote and twice and each.name is None:
-                raise ValueError(f"{self.name}: the {each.resource.kind} in {each.beside.value} needs a `name`")
+        """Raises ValueError if the cluster of a child would be ambiguous."""
+        for children in self.children:
+            if children.name is not None or not self._may_be_on_target(children):
+                continue
+            # Children without a name are routed to their cluster by their kind alone.
+            places = {other.beside for other in self.children if other.resource == children.resource}
+            if len(places) > 1:
+                raise ValueError(f"{self.name}: the {children.resource.kind} in {children.beside.value} needs a `name`")
+
+    def _may_be_on_target(self, children: Children) -> bool:
+        if children.beside is Beside.ORDER:
+            return self.on_targets
+        return children.beside is Beside.KEYSTONE
 
     @property
     def name(self) -> str:
@@ -118,7 +129,7 @@ class OrderKind:
         return tuple(condition.type for condition in self.conditions)
 
     def conditions_of(self, spec: Spec) -> tuple[ConditionType, ...]:
-        """The conditions that an order with this spec has."""
+        """Returns the conditions that an order with this spec has."""
         return tuple(condition for condition in self.conditions if condition.applies(spec))
 
     def condition_types_of(self, spec: Spec) -> tuple[str, ...]:
@@ -127,29 +138,35 @@ class OrderKind:
     @property
     def delivers(self) -> bool:
         """True if the kind delivers a Secret beside the order."""
-        return any(each.resource is SECRET and each.beside is Beside.ORDER for each in self.children)
+        return any(children.resource is SECRET and children.beside is Beside.ORDER for children in self.children)
 
     def marks(self, order: OrderRef, uid: str) -> Marks:
         return self.identity.marks(order, uid)
 
     def consent(self, order: OrderRef, plane_key: str, plane: ControlPlane | None) -> Gate | None:
-        """The refusal of a plane that is missing, or that does not serve the order."""
+        """Returns the refusal if the plane is missing or does not serve the order's namespace, else None."""
         return self.plane.consent(order, plane_key, plane) if self.plane else None
 
     def gate(self, plane: ControlPlane) -> Gate | None:
-        """The first refusal of the gates that follow the consent."""
-        for gate in self.plane.gates if self.plane else ():
+        """Checks the plane against the kind's other gates, such as a working admin login. Returns the first refusal."""
+        if self.plane is None:
+            return None
+        for gate in self.plane.gates:
             if refusal := gate(plane):
                 return refusal
         return None
 
     def undeclared(self, spec: Spec) -> Outcome:
-        """The verdicts and status fields of the blocks that the spec leaves out."""
+        """Returns the fixed outcome of the optional blocks that the spec leaves out, such as `spec.catalog`."""
         return Outcome.merged(filter(None, (condition.undeclared(spec) for condition in self.conditions)))
 
     def refused(self, spec: Spec, gate: Gate) -> tuple[Verdict, ...]:
-        """A gate's refusal on the condition of every declared block."""
+        """Returns one verdict for each of the order's conditions, with the gate's reason and message.
+
+        A condition about an optional block that the spec leaves out keeps its `undeclared` verdict.
+        """
         shared = gate.model_dump(exclude={"type", "reason"})
+        # The gate for the order's name has no reason, because each condition has its own for that.
         verdicts = tuple(
             Verdict(type=condition.type, reason=gate.reason or condition.invalid or condition.error, **shared)
             for condition in self.conditions_of(spec)
@@ -172,7 +189,7 @@ class Registry:
     def __init__(self, *workflows: type[KindWorkflow], only_in: Mapping[str, Collection[str]] | None = None) -> None:
         self.workflows = workflows
         self._only_in = only_in or {}
-        self._kinds = {each.kind.name: each.kind for each in workflows}
+        self._kinds = {workflow.kind.name: workflow.kind for workflow in workflows}
         self.references = tuple(reference for kind in self for reference in kind.references)
 
     def __iter__(self) -> Iterator[OrderKind]:
@@ -182,14 +199,14 @@ class Registry:
         return self._kinds[name]
 
     def leaving(self, kind: Kind) -> Registry:
-        """The registry in which another operator serves this kind. Its open runs end at their next reconciliation."""
+        """Returns a registry that leaves this kind to another operator. Its open runs end at their next signal."""
         return Registry(*self.workflows, only_in={**self._only_in, kind.kind: ()})
 
-    def serves(self, kind: str, found: Body) -> bool:
-        """True if the object is an order of this program."""
+    def serves(self, kind: str, body: Body) -> bool:
+        """True if this program serves the object: it is in a served namespace, and its kind selects it."""
         namespaces = self._only_in.get(kind)
-        in_scope = namespaces is None or found["metadata"].get("namespace") in namespaces
-        return in_scope and self[kind].selects(found)
+        in_scope = namespaces is None or body["metadata"].get("namespace") in namespaces
+        return in_scope and self[kind].selects(body)
 
     @property
     def resources(self) -> dict[str, Kind]:
@@ -202,8 +219,9 @@ class Registry:
 
     @property
     def followed_kinds(self) -> tuple[Kind, ...]:
+        """The kinds of the objects that planes name and orders wait for, such as MariaDB."""
         return tuple(dict.fromkeys(resource for kind in self if kind.plane for resource in kind.plane.follows))
 
     def definitions(self, *, on_target: bool = False) -> tuple[Kind, ...]:
-        """The resources that the management cluster, or a target cluster, has to serve."""
+        """Returns the kinds whose CRDs the management cluster, or a target cluster, must have."""
         return tuple(kind.resource for kind in self if kind.on_targets or not on_target)

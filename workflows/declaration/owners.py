@@ -3,40 +3,38 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 
 from workflows.api.lockout import Lockout
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.observed import Body
-from workflows.reconcile.order import OrderRef
+from workflows.reconcile.order import OrderRef, holder_of
 
 
 def selector(kind: OrderKind, lockout: Lockout) -> dict[str, str]:
-    """The label of the children and claims of this kind's orders in the namespace, on any cluster."""
-    return {f"c5c3.io/{kind.name.lower()}-namespace": lockout.namespace}
+    """Returns the label that selects the children and claims of this kind's orders in the lockout's namespace."""
+    return namespace_label(kind, lockout.namespace)
+
+
+def namespace_label(kind: OrderKind, namespace: str) -> dict[str, str]:
+    """Returns the label that the children and claims of this kind's orders in a namespace have, on any cluster."""
+    return {f"c5c3.io/{kind.name.lower()}-namespace": namespace}
 
 
 def owners(kind: OrderKind, lockout: Lockout, children: Iterable[Body], claims: Iterable[Body]) -> list[OrderRef]:
-    """The orders on the lockout's cluster to which these children and claims belong, sorted by name."""
-    found: dict[OrderRef, OrderRef] = {}
+    """Returns the orders on the lockout's cluster to which these children and claims belong, sorted by name."""
+    by_labels: dict[OrderRef, OrderRef] = {}
     for child in children:
         if labelled := _labelled(kind, child):
-            found[labelled] = labelled
+            by_labels[labelled] = labelled
     # Labels keep the name that a cluster had at their creation. The holder of a claim has its current name.
     for claim in claims:
         if labelled := _labelled(kind, claim):
-            holder = _holder(claim) or labelled
-            found[labelled] = labelled.model_copy(update={"cluster": holder.cluster}).under(labelled.cluster)
-    on_cluster = [order for order in found.values() if order.cluster in lockout.cluster_names]
+            holder = holder_of(claim) or labelled
+            by_labels[labelled] = labelled.model_copy(update={"cluster": holder.cluster}).under(labelled.cluster)
+    on_cluster = [order for order in by_labels.values() if order.cluster in lockout.cluster_names]
     return sorted(on_cluster, key=lambda order: (order.name, order.made_on))
 
 
 def _labelled(kind: OrderKind, body: Body) -> OrderRef | None:
     return order_named(kind.name, body["metadata"].get("labels") or {}, at_home=not kind.on_targets)
-
-
-def _holder(claim: Body) -> OrderRef | None:
-    with suppress(ValueError):
-        return OrderRef.parse((claim.get("spec") or {}).get("holderIdentity") or "")
-    return None

@@ -27,7 +27,7 @@ class Awaited(Enum):
 
 @dataclass(frozen=True)
 class Server:
-    """An object that the plane names, and that an order waits for until its condition `Ready` is True."""
+    """A server that the plane names, such as its MariaDB. An order waits until its condition `Ready` is True."""
 
     resource: Kind
     location: Callable[[ControlPlane], Location]

@@ -16,12 +16,15 @@ Spec = Mapping[str, Any]
 class Reference:
     """A reference from one order to another in the same namespace.
 
-    fields  the paths of name references in the spec. A single one names the target, unless there is `shared`
-    shared  the target's fields that have the same values. With several `fields`, these are the default
-    hold    the reason on the target's first condition while its deletion waits; empty if it does not wait
-    noun    the target in that message: "their project"
-    why     a sentence for that message
-    only    True if the target of this name is held, given all targets with the same key. By default each is held
+    Usually the source names its target, as `userRef` does. With `shared` or several `fields`, the targets are the
+    orders with the same values instead, such as the role assignments with a credential's `userRef` and `projectRef`.
+
+    fields  the dotted paths in the source's spec
+    shared  the paths in the target's spec that must have the same values. With several `fields`, these are the default
+    hold    the reason that a deleted target reports while a source exists; empty if its deletion does not wait
+    noun    what the target is to the source, such as "project", for that message
+    why     a further sentence for that message
+    only    True if the deletion of the named target has to wait, given all targets with its values. By default it has
     """
 
     source: Kind
@@ -35,22 +38,25 @@ class Reference:
 
     @property
     def target_fields(self) -> tuple[str, ...]:
-        """Empty if the reference names its target."""
-        return self.shared or (self.fields if len(self.fields) > 1 else ())
+        """The paths in the target's spec by which it is found. Empty if the source names its target."""
+        if self.shared:
+            return self.shared
+        return self.fields if len(self.fields) > 1 else ()
 
     def source_key(self, spec: Spec) -> tuple[str, ...]:
-        """Equals the `target_key` of the orders that this spec refers to."""
+        """Returns the values that a source with this spec refers to. They equal the `target_key` of its targets."""
         return tuple(name_at(spec, path) for path in self.fields)
 
     def target_key(self, name: str, spec: Spec) -> tuple[str, ...]:
+        """Returns the values by which sources refer to this target: its name, or its `target_fields`."""
         return tuple(name_at(spec, path) for path in self.target_fields) or (name,)
 
 
 def name_at(spec: Spec, path: str) -> str:
-    """The name at this dotted path, or in the reference there; or empty."""
-    found: Any = spec
+    """Returns the text at this dotted path, or the `name` of the reference there, or "" if there is neither."""
+    value: Any = spec
     for field in path.split("."):
-        found = found.get(field) if isinstance(found, Mapping) else None
-    if isinstance(found, Mapping):
-        found = found.get("name")
-    return str(found or "")
+        value = value.get(field) if isinstance(value, Mapping) else None
+    if isinstance(value, Mapping):
+        value = value.get("name")
+    return str(value or "")

@@ -21,12 +21,15 @@ async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute) -> Out
     steps = [step for step in kind.steps if step.condition.applies(inputs.order.spec)]
 
     async def following(before: Step | None, inputs: StepInput, blocker: Verdict | None) -> Outcome:
+        """Runs the steps that come after `before`. `blocker` is the False verdict that makes them wait."""
         branches = [branch(step, inputs, blocker) for step in steps if step.after is before]
         if len(branches) > 1:
             return Outcome.merged(await side_by_side(*branches))
+        # A single branch, or none, needs no task of its own.
         return Outcome.merged([await only for only in branches])
 
     async def branch(step: Step, inputs: StepInput, blocker: Verdict | None) -> Outcome:
+        """Runs or skips the step, and then the steps after it."""
         if not step.when(inputs):
             return await following(step, inputs, blocker)
         if blocker and not step.despite(inputs):
@@ -35,17 +38,20 @@ async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute) -> Out
             outcome = await execute(step, inputs)
             blocker = next((verdict for verdict in outcome.verdicts if not verdict.status), None)
         if step.condition.undeclared(inputs.order.spec):
-            return outcome
+            return outcome  # the spec leaves out this block, so the step had only leftovers to remove
         later = await following(step, inputs.with_status(outcome.fields), blocker)
-        verdicts = tuple(_continuing(outcome, verdict) for verdict in later.verdicts)
+        verdicts = tuple(_with_earlier_wait(outcome, verdict) for verdict in later.verdicts)
         return Outcome.merged([outcome, later.model_copy(update={"verdicts": verdicts})])
 
     return await following(None, inputs, None)
 
 
-def _continuing(earlier: Outcome, verdict: Verdict) -> Verdict:
-    """A later verdict on a condition keeps the date, the requeue and the message of an earlier True one that waits."""
-    before = next((each for each in earlier.verdicts if each.type == verdict.type and each.status), None)
+def _with_earlier_wait(earlier: Outcome, verdict: Verdict) -> Verdict:
+    """Adds date, requeue and message of an earlier True verdict on the same condition, if that one waits.
+
+    For example, the scheduled rotation of a password must not be lost when the delivery reports after it.
+    """
+    before = next((other for other in earlier.verdicts if other.type == verdict.type and other.status), None)
     if before is None or not (before.until or before.requeue_after):
         return verdict
     return verdict.model_copy(

@@ -42,8 +42,8 @@ class Step:
     name     the activity type. Histories store it, so it never changes
     summary  its name in the message of a failure, with `{order}` for namespace and name
     after    the step whose condition has to be True first. Steps without one run side by side
-    skipped  its verdict while that step is not True; not needed if both report on one condition
-    despite  True if it runs although that step is not True
+    skipped  returns its verdict while the step before it is not True; not needed if both report on one condition
+    despite  True if it runs although the step before it is not True
     when     False if the order does not need it; the steps after it then follow the step before it
     errors   the error types that `condition` reports, by default all. `Ready` reports the others
     """
@@ -67,7 +67,7 @@ class Delete:
 
 @dataclass(frozen=True, eq=False)
 class Stage:
-    """A stage of a removal that a function implements. `purpose` is for the reader."""
+    """A stage of a removal that a function in `activities` implements. `purpose` only documents it."""
 
     purpose: str
 

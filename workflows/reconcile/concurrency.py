@@ -10,7 +10,7 @@ Answer = TypeVar("Answer")
 
 
 async def side_by_side(*blocks: Awaitable[Answer]) -> list[Answer]:
-    """Awaits all blocks, so that no block outlives the caller. Then raises the error of the first failed block."""
+    """Runs the coroutines concurrently and returns their results. If any fails, raises its error after all end."""
     answers = await asyncio.gather(*blocks, return_exceptions=True)
     for answer in answers:
         if isinstance(answer, BaseException):

@@ -21,7 +21,7 @@ class Act(Enum):
     CLAIM = "claim a name against other orders"
     UNLATCH = "patch the status so that the controller tries again, and then the metadata"
     WAKE = "patch the annotations, which ends the pause of a controller that is failing"
-    DETACH = "an exact patch after which the external resource outlives the child"
+    DETACH = "patch the child, unless it has changed, so that its deletion leaves the external resource"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -67,6 +67,7 @@ class Decision:
 
 
 def write(act: Act, wanted: Body, *, exact: bool = False, log: str = "", context: str = "") -> Write:
+    """Returns a write of this manifest. `Write` describes the options."""
     kind, namespace, name = Key.of(wanted)
     return Write(
         act=act, kind=kind, namespace=namespace, name=name, body=dict(wanted), exact=exact, log=log, context=context
@@ -74,10 +75,10 @@ def write(act: Act, wanted: Body, *, exact: bool = False, log: str = "", context
 
 
 def patch(target: Body, change: Body, *, act: Act = Act.PATCH, exact: bool = False, log: str = "") -> Write:
-    """A JSON merge patch of the object that `target` identifies."""
+    """Returns a write that merges `change` into the object that `target` identifies."""
     return replace(write(act, target, exact=exact, log=log), body=dict(change))
 
 
 def annotate(target: Body, annotation: str, value: str) -> Write:
-    """Sets one annotation by a patch, so that later applies leave it in place."""
+    """Returns a write that sets one annotation. It is a patch, so that later applies leave the annotation in place."""
     return patch(target, {"metadata": {"annotations": {annotation: value}}})

@@ -20,14 +20,14 @@ WAITING_FOR_ADMIN_CREDENTIAL = "WaitingForAdminCredential"
 
 
 class Gate(Verdict):
-    """A gate's verdict, before it is put on the kind's conditions. `type` is empty."""
+    """A gate's refusal. It has no `type` yet, because it is copied to every condition of the order."""
 
     type: str = ""
     status: bool = False
 
 
 def cluster_name(order: OrderRef) -> Gate | None:
-    """The cluster's name must fit a label value. Only a rename fixes that, so there is no requeue."""
+    """Refuses an order whose cluster's name does not fit a label. Only a rename helps, so there is no requeue."""
     if len(order.cluster.encode()) <= LABEL_LIMIT:
         return None
     return Gate(
@@ -38,6 +38,7 @@ def cluster_name(order: OrderRef) -> Gate | None:
 
 
 def locked_out(order: OrderRef, lockout: Lockout) -> Gate:
+    """Returns the refusal for an order in a namespace whose access the platform team has revoked."""
     return Gate(
         reason=ACCESS_REVOKED,
         message=f"The platform team has revoked the access of namespace {order.namespace!r} on {order.location}. No"
@@ -55,7 +56,7 @@ def plane_not_found(plane_key: str) -> Gate:
 
 
 def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> Gate | None:
-    """The plane must exist and assign the order's namespace.
+    """Refuses the order unless the plane exists and assigns its namespace.
 
     On a target cluster a missing plane is reported like a missing assignment, so that tenants cannot discover planes.
     """
@@ -72,7 +73,7 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
 
 
 def admin_credential(plane: ControlPlane) -> Gate | None:
-    """K-ORC cannot talk to Keystone without a working admin login."""
+    """Refuses the order until the plane's admin login works, because K-ORC cannot reach Keystone without it."""
     if plane.admin_credential_ready:
         return None
     message = f"AdminCredentialReady of ControlPlane {plane.key} is not True yet."
@@ -86,7 +87,7 @@ def admin_credential(plane: ControlPlane) -> Gate | None:
 
 
 def order_name(order: OrderRef) -> Gate | None:
-    """The order's name must fit a label value. The admission rules check that too, where they are installed.
+    """Refuses an order whose name does not fit a label. The admission rules do too, where they are installed.
 
     The reason is empty, because each condition of the kind supplies its own.
     """

@@ -35,16 +35,17 @@ class Inherited(Model):
 
     @classmethod
     def of(cls, metadata: Mapping[str, Any]) -> Self:
+        """Selects the inheritable labels and annotations from an order's metadata."""
         return cls(**{field: _limited(metadata.get(field) or {}) for field in _FIELDS})
 
     @property
     def digest(self) -> str:
-        """Empty if there is nothing to inherit."""
+        """A digest of the labels and annotations, or "" if there are none."""
         both = (self.labels, self.annotations)
         return fingerprint(json.dumps(both, sort_keys=True).encode()) if any(both) else ""
 
     def onto(self, body: Body) -> dict[str, Any]:
-        """The manifest with these labels and annotations added."""
+        """Returns the manifest with these labels and annotations added. Its own keys win."""
         meta = dict(body["metadata"])
         for field in _FIELDS:
             if added := getattr(self, field):
@@ -54,18 +55,25 @@ class Inherited(Model):
 
 def outdated(live: Meta, wanted: Body) -> bool:
     """True if the object has an inherited key that the manifest no longer has. Other managers' keys do not count."""
-    return any(
-        _inheritable(key) and key not in wanted["metadata"].get(field, {})
-        for entry in live.managed_fields
-        if (entry.get("manager"), entry.get("operation")) == (FIELD_MANAGER, "Apply")
-        for field in _FIELDS
-        for key in getattr(live, field)
-        if f"f:{key}" in entry.get("fieldsV1", {}).get("f:metadata", {}).get(f"f:{field}", {})
-    )
+    for field in _FIELDS:
+        for key in getattr(live, field):
+            is_wanted = key in wanted["metadata"].get(field, {})
+            if not is_wanted and _inheritable(key) and _was_applied_by_us(live, field, key):
+                return True
+    return False
+
+
+def _was_applied_by_us(live: Meta, field: str, key: str) -> bool:
+    """True if our field manager owns this label or annotation."""
+    for entry in live.managed_fields:
+        is_ours = entry.get("manager") == FIELD_MANAGER and entry.get("operation") == "Apply"
+        if is_ours and f"f:{key}" in entry.get("fieldsV1", {}).get("f:metadata", {}).get(f"f:{field}", {}):
+            return True
+    return False
 
 
 def _limited(entries: Mapping[str, str]) -> dict[str, str]:
-    """The inheritable entries. The largest are left out until the others are within the limit."""
+    """Returns the inheritable entries. The largest are left out until the others are within the size limit."""
     sizes = {key: len(f"{key}{value}".encode()) for key, value in entries.items() if _inheritable(key)}
     total = sum(sizes.values())
     for key in sorted(sizes, key=lambda key: (sizes[key], key), reverse=True):
@@ -76,5 +84,7 @@ def _limited(entries: Mapping[str, str]) -> dict[str, str]:
 
 
 def _inheritable(key: str) -> bool:
-    domain = f".{key.rpartition('/')[0]}"
-    return bool(_DESCRIPTIVE.fullmatch(key)) or not any(domain.endswith(f".{each}") for each in _RESERVED_DOMAINS)
+    if _DESCRIPTIVE.fullmatch(key):
+        return True
+    domain = f".{key.rpartition('/')[0]}"  # the dot makes subdomains match
+    return not any(domain.endswith(f".{reserved}") for reserved in _RESERVED_DOMAINS)

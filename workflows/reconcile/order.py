@@ -31,7 +31,7 @@ class OrderRef(Model):
         return self.made_on or self.cluster
 
     def under(self, cluster: str) -> OrderRef:
-        """The same order, with children that carry this name of its cluster."""
+        """Returns the same order with `made_on` set, so that it finds the children labelled with this cluster name."""
         return self.model_copy(update={"made_on": "" if cluster == self.cluster else cluster})
 
     @property
@@ -46,12 +46,12 @@ class OrderRef(Model):
 
     @property
     def location(self) -> str:
-        """The order's cluster in messages."""
+        """The order's cluster as messages name it, such as `target cluster "edge-1"`."""
         return f'target cluster "{self.cluster}"' if self.cluster else "the management cluster"
 
     @classmethod
     def parse(cls, workflow_id: str) -> OrderRef:
-        """The reverse of `workflow_id`. Raises ValueError with the form that is expected."""
+        """Parses a workflow id. Raises ValueError, whose message shows the expected form."""
         kind, _, rest = workflow_id.partition(":")
         key, _, cluster = rest.partition("@")
         namespace, _, name = key.partition("/")
@@ -61,16 +61,26 @@ class OrderRef(Model):
 
 
 def finalizer(kind: str) -> str:
-    """Our finalizer on orders of this kind."""
+    """Returns the name of our finalizer on orders of this kind."""
     return f"c5c3.io/{kind.lower()}-teardown"
 
 
 def plane_of(order: Mapping[str, Any]) -> tuple[str, str]:
-    """Namespace and name of the order's ControlPlane. The namespace defaults to the order's. A plane is its own."""
+    """Returns namespace and name of the order's ControlPlane. For a ControlPlane, these are its own."""
+    namespace = order["metadata"].get("namespace") or ""
     if order.get("kind") == CONTROL_PLANE.kind:
-        return str(order["metadata"].get("namespace") or ""), str(order["metadata"]["name"])
+        return str(namespace), str(order["metadata"]["name"])
     ref = (order.get("spec") or {}).get("controlPlaneRef") or {}
-    return str(ref.get("namespace") or order["metadata"].get("namespace") or ""), str(ref.get("name") or "")
+    return str(ref.get("namespace") or namespace), str(ref.get("name") or "")
+
+
+def holder_of(claim: Mapping[str, Any]) -> OrderRef | None:
+    """Returns the order that holds a claim's Lease, or None if its holder is not an order's workflow id."""
+    holder = (claim.get("spec") or {}).get("holderIdentity")
+    try:
+        return OrderRef.parse(str(holder or ""))
+    except ValueError:
+        return None
 
 
 CHANGED = "changed"

@@ -35,19 +35,23 @@ _LONGEST_REPEAT = 2 * 3600.0
 
 
 def first_interval(requested: float, *, watched: bool) -> float:
-    """The first interval of a wait. `watched` is True if only an event can end the wait."""
+    """Returns the seconds until a wait's first poll. `watched` is True if only an event can end the wait."""
     return max(requested, POLL_SECONDS) if watched or requested >= FROZEN_SECONDS else requested
 
 
 def interval(first: float, waited: float) -> float:
-    """The interval after a poll that found no change."""
+    """Returns the seconds until the next poll. They grow with the time waited, up to `POLL_SECONDS`."""
     if waited < _EAGER_SECONDS:
         return max(first, waited / 3)
     return max(first, POLL_SECONDS)
 
 
 def pause(failures: int, lasted: float, *, probed: bool) -> float:
-    """The pause after this many failed reconciliations in a row. The first failure was `lasted` seconds ago."""
+    """Returns the pause after this many failed reconciliations in a row.
+
+    lasted  the seconds since the first of them
+    probed  the watcher probes the failing dependency, and signals the order when it is back
+    """
     seconds = doubled(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
     if seconds < STEADY_PAUSE:
         return seconds
@@ -55,10 +59,10 @@ def pause(failures: int, lasted: float, *, probed: bool) -> float:
 
 
 def error_interval(lasted: float) -> float:
-    """The interval between attempts that have been failing for `lasted` seconds."""
+    """Returns the seconds between attempts that have been failing for `lasted` seconds."""
     return max(STEADY_PAUSE, min(repeat_interval(lasted), LONGEST_PAUSE))
 
 
 def repeat_interval(lasted: float) -> float:
-    """The least interval between reconciliations that have had the same result for `lasted` seconds."""
+    """Returns the least seconds between reconciliations that have had the same result for `lasted` seconds."""
     return min(max(0, lasted - RECENT_SECONDS) // 2, _LONGEST_REPEAT)

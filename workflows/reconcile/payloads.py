@@ -53,7 +53,7 @@ OPENBAO = "OpenBaoError"
 
 
 class State(Enum):
-    """The lifecycle state of an order."""
+    """Whether an order exists, is being deleted, or is gone."""
 
     GONE = "gone"
     DELETING = "deleting"
@@ -67,7 +67,7 @@ class OrderSeen(Model):
     plane_key      `namespace/name` of its ControlPlane
     finalized      it has our finalizer
     paused         the reason why writes are suspended, or empty
-    restoring      the order's own pause is lifted, while it replaces what a lockout has taken
+    restoring      the order's pause is ignored, because it has to replace the credentials that a lockout has revoked
     deleted        its deletion timestamp
     refresh        value of the annotation that requests a new database credential
     resync         value of the annotation that requests a reconciliation
@@ -99,10 +99,10 @@ class OrderSeen(Model):
     def was_ready(self) -> bool:
         """True if the order is Ready at its current generation."""
         return any(
-            each.get("type") == "Ready"
-            and each.get("status") == "True"
-            and each.get("observedGeneration") == self.generation
-            for each in self.status.get("conditions") or []
+            condition.get("type") == "Ready"
+            and condition.get("status") == "True"
+            and condition.get("observedGeneration") == self.generation
+            for condition in self.status.get("conditions") or []
         )
 
     @property
@@ -111,16 +111,17 @@ class OrderSeen(Model):
 
 
 class Admitted(Model):
-    """The result of `admit` and `examine`.
+    """The result of the activities `admit` and `examine`, which read the order and its plane.
 
-    refused  verdicts of the gate that holds the order
-    found    the outcome of the read-only check, if the order was Ready and still is; no step has to run then
-    broken   the order was Ready, but the read-only check found a fault in its credential
-    trouble  a failure that occurred after the order was read
-    begun    this admission added the finalizer
-    unknown  the object is not served, or not under this name: its cluster is unregistered or has an older name
+    refused  the verdicts of the gate that has refused the order
+    found    the outcome of the read-only check, if the order was Ready and still is. No step has to run then
+    broken   the order was Ready, but the read-only check shows that its delivered credential may not work
+    trouble  the message of a failure that occurred after the order was read
+    begun    this admission has added the finalizer
+    unknown  `state` is GONE although the object may exist: its cluster is not registered, the order is served under an
+             older name of that cluster, or another operator serves it
     made_on  the cluster name that its children carry, if it differs from the current one
-    names    for a deleted order, other names of its cluster under which it may have been served
+    names    for a deleted order, other names of its cluster under which it may have children
     """
 
     state: State
@@ -151,29 +152,30 @@ class StepInput(Model):
 
     @property
     def admitted_plane(self) -> ControlPlane:
-        """The plane, which only a removal can lack."""
+        """The order's plane. Raises ValueError if it is gone, which can happen only in a removal."""
         if self.plane is None:
             raise ValueError("a step runs only after the gate that reads the plane")
         return self.plane
 
     def with_status(self, fields: Mapping[str, Any]) -> Self:
-        """A copy with these fields added to the order's status. It passes one step's results to the next."""
+        """Returns a copy with these fields added to the order's status, to pass a step's results to the next."""
         order = self.order.model_copy(update={"status": {**self.order.status, **fields}})
         return self.model_copy(update={"order": order})
 
 
 class RotationRequest(Model):
-    """Requests the password that follows this generation."""
+    """The input of a rotation's activity. It requests the credential that follows this generation."""
 
     inputs: StepInput = Field(alias="task")
     generation: int
 
 
 class Remains(Model):
-    """Describes an order's remaining children. The finalizer can be removed once both fields are empty.
+    """The result of a removal's activity. The finalizer can be removed once `left` and `held` are empty.
 
-    held     verdicts that keep the deletion from starting
-    retried  as in `Outcome`
+    left     describes each child that still exists
+    held     the verdicts that keep the deletion from starting, such as a reference from another order
+    retried  a child is failing, and the order has its controller try again about once a minute
     """
 
     left: tuple[str, ...] = ()
@@ -195,10 +197,11 @@ class StatusPatch(Model):
 class Wait(Model):
     """The input of the polling activity. Polling continues while the observed state equals this one.
 
-    every      seconds between polls
-    refresh    seconds until an unconditional reconciliation
-    is_backoff      polling cannot detect progress, so a reconciliation follows after `every`
-    inspected  the status has the verdicts of an inspection in place of these
+    every       seconds between polls
+    refresh     seconds until an unconditional reconciliation
+    is_backoff  the wait is the pause after an error. Nothing is polled, and a reconciliation follows after `every`
+    inspected   the status shows the verdicts of an inspection, so the poll does not compare it with `verdicts`
+    summary     the cause of the wait, for the Temporal UI
     """
 
     ref: OrderRef

@@ -11,13 +11,16 @@ from workflows.reconcile.verdict import Outcome, Verdict
 
 
 class Question(Model):
-    """An order's question to the external system. The findings are on the children, and outlast a loss of this state.
+    """The state of an order's inspection, such as its question to Keystone whether a user was changed by hand.
 
-    wanted    a resync has arrived since the last question began
-    id        identifies the open question; empty if there is none
-    asked_at  when the last question began
-    failure   why the last question was not answered
-    refused   that was a refused login, which only a resync tries again
+    The findings are stored on the children, so they outlast a loss of this state.
+
+    wanted         a resync has arrived since the last question began
+    id             identifies the open question; empty if there is none
+    asked_at       when the last question began
+    failure        why the last question was not answered
+    failing_since  since when questions have failed
+    refused        the failure was a refused login, which only a resync tries again
     """
 
     wanted: bool = False
@@ -32,17 +35,20 @@ class Question(Model):
         return self.wanted or bool(self.id)
 
     def needs_inspection(self, outcome: Outcome) -> bool:
-        """True if an inspection has work after steps with this outcome. It asks only about True conditions."""
-        can_ask = any(verdict.status for verdict in outcome.verdicts)
-        return outcome.needs_inspection or bool(self.id) or (can_ask and (self.wanted or bool(self.failure)))
+        """True if the inspection has to run after steps with this outcome."""
+        if outcome.needs_inspection or self.id:
+            return True  # an earlier inspection has left a finding, or is not finished
+        if not any(verdict.status for verdict in outcome.verdicts):
+            return False  # only True conditions are inspected
+        return self.wanted or bool(self.failure)
 
     def dropped(self) -> Self:
-        """Without a pending question, for an order that cannot ask."""
+        """Returns the state without its pending question, for an order that cannot be inspected now."""
         return self.model_copy(update={"wanted": False, "id": ""})
 
 
 class Inspecting(Model):
-    """`inputs` has the status fields of the steps, and `verdicts` their verdicts."""
+    """The input of an inspection. `inputs` includes the status fields that the steps have just returned."""
 
     inputs: StepInput
     verdicts: tuple[Verdict, ...]
@@ -50,7 +56,7 @@ class Inspecting(Model):
 
 
 class Inspected(Model):
-    """`verdicts` replace those of the steps."""
+    """The result of an inspection. Its `verdicts` replace those of the steps."""
 
     verdicts: tuple[Verdict, ...]
     question: Question

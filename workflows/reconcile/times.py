@@ -1,4 +1,4 @@
-"""Parses durations and computes back-offs."""
+"""Parses and formats times and durations, and computes back-offs."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _UNITS = {"d": 86400, "h": 3600, "m": 60, "s": 1}
 
 
 def seconds(value: object) -> int | None:
-    """Parses seconds as OpenBao returns them (number or text), or a duration like 48h0m0s. None if invalid."""
+    """Parses a duration of OpenBao or External Secrets: `3600`, `"3600"` or `"48h0m0s"`. Returns None if invalid."""
     if isinstance(value, bool):
         return None
     if isinstance(value, int | float):
@@ -28,22 +28,22 @@ def seconds(value: object) -> int | None:
 
 
 def doubled(first: float, times: int, longest: float) -> float:
-    """Exponential back-off up to `longest`. The exponent is capped, because days of failures would overflow it."""
+    """Returns `first` doubled this many times, at most `longest`. The exponent is capped against an overflow."""
     return min(first * 2.0 ** min(times, 16), longest)
 
 
 def share(uid: str) -> float:
-    """A number from 0 to below 1 that is fixed for each object. It spreads the times of many objects."""
+    """Returns a number from 0 to below 1 that is fixed for each uid. It serves as jitter for an object's timers."""
     return int.from_bytes(hashlib.sha256(uid.encode()).digest()[:4], "big") / 2**32
 
 
 def nearest(now: datetime, *dates: datetime | None) -> datetime | None:
-    """The earliest date that is still to come."""
+    """Returns the earliest of the dates that are still to come, or None."""
     return min((date for date in dates if date is not None and date > now), default=None)
 
 
 def rfc3339(moment: datetime) -> str:
-    """The time as Kubernetes writes it, in UTC and whole seconds."""
+    """Formats the time as Kubernetes does, in UTC and whole seconds."""
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
@@ -53,7 +53,7 @@ def micro_time(moment: datetime) -> str:
 
 
 def parsed(text: str) -> datetime | None:
-    """The time in RFC 3339; None for any other text."""
+    """Parses a time in RFC 3339. Returns None for any other text, including a time without a zone."""
     try:
         time = datetime.fromisoformat(text)
     except ValueError:

@@ -19,7 +19,7 @@ _MOST_NAMED = 10
 
 
 def unknown_children(marks: Marks, seen: Seen, could_make: Callable[[Child], bool]) -> list[Child]:
-    """The order's children that no spec of its kind leads to, sorted by name."""
+    """Returns the order's children for which `could_make` is False, sorted by name."""
     own = [child for child in seen.children.values() if marks.sweeps(child.kind, child.metadata)]
     # A sweep keeps children by name, so an unknown object must not protect a known one of another kind.
     known = {child.metadata.name for child in own if could_make(child)}
@@ -28,9 +28,10 @@ def unknown_children(marks: Marks, seen: Seen, could_make: Callable[[Child], boo
 
 
 def names_to_keep(unknown: Sequence[Child], must_go: Callable[[str], bool]) -> frozenset[str]:
-    """The names of these children and of those that they refer to.
+    """Returns the names of these children, and of the children that they refer to.
 
-    must_go  True for the name of a child that the order has to remove. Its dependents would hold that deletion forever
+    must_go  True for the name of a child that the order has to remove. An unknown child that refers to it is not
+             kept, because it would block that deletion forever
     """
     names: set[str] = set()
     for child in unknown:
@@ -41,12 +42,12 @@ def names_to_keep(unknown: Sequence[Child], must_go: Callable[[str], bool]) -> f
 
 
 def mentions(unknown: Sequence[Child]) -> tuple[str, ...]:
-    """The children as a message names them. One that is being deleted is left out."""
+    """Returns kind, namespace and name of each child for a message, except those that are being deleted."""
     return tuple(mention(reference_to(child)) for child in unknown if not child.deleting)
 
 
 def describe(mentioned: Sequence[str]) -> str:
-    """The sentence about these children, or an empty string."""
+    """Returns the sentence that lists the unknown children in a condition, or "" if there are none."""
     if not mentioned:
         return ""
     names = ", ".join(mentioned[:_MOST_NAMED])
@@ -65,5 +66,7 @@ def with_remarks(decision: Decision, *sentences: str) -> Decision:
 
 
 def _references(child: Child) -> set[str]:
-    fields = child.spec.get("resource") or (child.spec.get("import") or {}).get("filter") or {}
+    """Returns the names in the `...Ref` fields of a K-ORC child."""
+    import_filter = (child.spec.get("import") or {}).get("filter") or {}
+    fields = child.spec.get("resource") or import_filter
     return {value for key, value in fields.items() if key.endswith("Ref") and isinstance(value, str)}

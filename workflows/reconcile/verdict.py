@@ -1,4 +1,15 @@
-"""A verdict is the content of one condition; it is returned, never raised."""
+"""Verdicts and outcomes, and a guide to all types of results. Results are returned, never raised.
+
+type        made by                          holds
+----------  -------------------------------  ------------------------------------------------------------------
+ChildState  the decision on one child        its phase and next writes (`workflows.children.state`)
+Verdict     a gate or a decision             the content of one condition
+Decision    the decision of one step         a verdict, status fields and next writes. It stays in the activity
+Outcome     one step's activity, or several  the verdicts and status fields that the workflow receives
+Removing    one stage of a removal           next writes, and what is left. It is a removal's `Decision`
+Remains     the removal's activity           what is left, for the workflow. It is a removal's `Outcome`
+Result      the workflow                     a whole reconciliation, from which the next wait is planned
+"""
 
 from __future__ import annotations
 
@@ -17,7 +28,7 @@ _CUT = " […truncated]"
 WAIT_SECONDS = 10.0
 """First poll interval while waiting for K-ORC, a store or a credential. `pace` lengthens these intervals."""
 FROZEN_SECONDS = 60.0
-"""Marks a wait that only an event ends: for an assignment, or for the references that hold a deletion."""
+"""The interval of a wait that an event will end, such as a frozen order's. `pace` polls such a wait rarely."""
 REFRESH_SECONDS = 600.0
 """Poll interval of an order on a target cluster, and of a refusal that only an edit elsewhere resolves."""
 UNREADY_REFRESH_SECONDS = 12 * 3600.0
@@ -52,7 +63,7 @@ class Outcome(Model):
 
     fields            the status fields to set; all others keep their values
     retried           a child is failing, and the order has its controller try again about once a minute
-    needs_inspection  a child has a finding or is a probe of the kind's inspection
+    needs_inspection  the step has read a child on which the kind's inspection has work to do
     """
 
     verdicts: tuple[Verdict, ...]
@@ -63,17 +74,17 @@ class Outcome(Model):
     @classmethod
     def merged(cls, outcomes: Iterable[Outcome]) -> Outcome:
         """Merges the outcomes. A later verdict or field replaces an earlier one."""
-        every = list(outcomes)
+        parts = list(outcomes)
         return cls(
-            verdicts=tuple({verdict.type: verdict for each in every for verdict in each.verdicts}.values()),
-            fields={name: value for each in every for name, value in each.fields.items()},
-            retried=any(each.retried for each in every),
-            needs_inspection=any(each.needs_inspection for each in every),
+            verdicts=tuple({verdict.type: verdict for part in parts for verdict in part.verdicts}.values()),
+            fields={name: value for part in parts for name, value in part.fields.items()},
+            retried=any(part.retried for part in parts),
+            needs_inspection=any(part.needs_inspection for part in parts),
         )
 
 
 def not_ready(type_: str, reason: str, message: str, requeue_after: float | None = WAIT_SECONDS) -> Verdict:
-    """A False verdict with its requeue delay."""
+    """Returns a False verdict. With `requeue_after=None`, the order waits for a signal and is not polled."""
     return Verdict(type=type_, status=False, reason=reason, message=message, requeue_after=requeue_after)
 
 

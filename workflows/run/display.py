@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Any
 
 from temporalio import workflow
@@ -21,17 +22,19 @@ _MARKUP = re.compile(r"[\\*_~<&\[@]|://|www\.|^[#>+-]", re.IGNORECASE)
 
 
 def phase(result: Result) -> str:
+    """Returns the `phase` of the query `describe`."""
     return "being torn down" if result.tearing_down else "serving"
 
 
 def unready_reason(result: Result) -> str:
+    """Returns the search attribute `OrderReason` of an order that is not Ready."""
     if result.unmet:
         return result.unmet[0].reason
     return DELETING if result.tearing_down else conditions.NOT_ALL_READY
 
 
 def waiting_for(result: Result) -> str:
-    """The main cause of the wait."""
+    """Returns the main cause of the wait, which becomes the summary of the polling activity."""
     if result.left:
         return result.left[0]
     if result.note:
@@ -42,14 +45,14 @@ def waiting_for(result: Result) -> str:
 
 
 def headline(result: Result) -> str:
-    """The result in the summary of its report."""
+    """Returns the result in a few words, for the summary of the activity `report`."""
     if result.unmet:
         return result.unmet[0].reason
     return plain(result.note, 170) if result.note else "Ready"
 
 
 def label(kind: OrderKind, activity: str, result: Result) -> str:
-    """The words that the UI shows after an activity's name."""
+    """Returns the summary that the UI shows after an activity's name."""
     if activity == payloads.REPORT.name:
         return shortened(headline(result))
     if activity in (payloads.ADMIT.name, payloads.EXAMINE.name):
@@ -61,11 +64,14 @@ def label(kind: OrderKind, activity: str, result: Result) -> str:
         return "look for changes by hand"
     if kind.removal and activity == kind.removal.activity:
         return "delete the children"
-    return next((f"for {step.condition.type}" for step in kind.steps if step.name == activity), "on request")
+    for step in kind.steps:
+        if step.name == activity:
+            return f"for {step.condition.type}"
+    return "on request"  # a rotation
 
 
 def set_search_attributes(ref: OrderRef, plane_key: str, reason: str) -> None:
-    """Adds an event to the history only if a value has changed."""
+    """Updates the run's search attributes. An event is added to the history only if a value has changed."""
     wanted: Mapping[Any, str] = {
         search.KIND: ref.kind,
         search.NAMESPACE: ref.namespace,
@@ -74,14 +80,14 @@ def set_search_attributes(ref: OrderRef, plane_key: str, reason: str) -> None:
         search.READY: "True" if reason == conditions.ALL_READY else "False",
         search.REASON: reason,
     }
-    known = workflow.info().typed_search_attributes
-    updates = [key.value_set(value) for key, value in wanted.items() if known.get(key) != value]
+    current = workflow.info().typed_search_attributes
+    updates = [key.value_set(value) for key, value in wanted.items() if current.get(key) != value]
     if updates:
         workflow.upsert_search_attributes(updates)
 
 
 def details(reason: str, result: Result, wait: NextWait, *, in_grace: bool) -> str:
-    """The run's current details, in Markdown."""
+    """Returns the run's current details in Markdown: its conditions, and what it waits for."""
     title = "Ready" if reason == conditions.ALL_READY else f"Not Ready: {reason}"
     lines = [f"## {title}", ""]
     if result.tearing_down:
@@ -103,9 +109,26 @@ def details(reason: str, result: Result, wait: NextWait, *, in_grace: bool) -> s
 
 
 def plain(message: str, limit: int = 500) -> str:
-    """One line that the UI's Markdown shows as it is, because messages quote what users have written.
+    """Returns the message as one line that Markdown leaves unchanged, because messages quote what users have written.
 
     Escapes do not keep an address from becoming a link, so a line with any markup becomes a code span.
     """
     line = " ".join(shortened(message, limit).replace("`", "'").split())
     return f"`{line}`" if _MARKUP.search(line) else line
+
+
+def result_label(result: Result, *, moved: bool, ended_early: bool) -> str:
+    """Returns the label `result` of a reconciliation's duration. `moved` is True if the order changed meanwhile."""
+    if moved:
+        return "moved"
+    if ended_early or result.failed:
+        return "error"
+    return "ready" if result.ready else "waiting"
+
+
+def record_duration(kind: OrderKind, begun: datetime, result: str) -> None:
+    """Records a reconciliation's duration as a metric, including the waits for a worker. A replay records nothing."""
+    histogram = workflow.metric_meter().create_histogram_timedelta(
+        "c5c3_pass_duration", "Duration of one reconciliation of an order", "s"
+    )
+    histogram.record(workflow.now() - begun, {"kind": kind.name, "result": result})

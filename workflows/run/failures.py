@@ -32,7 +32,7 @@ class Finished(Exception):
 
 
 def failure_of(error: ActivityError, summary: str) -> StepFailed | OrderChanged:
-    """Translates the error of the activity with this summary."""
+    """Converts an activity's error. A timeout has no message of its own, so it is described by `summary`."""
     cause = error.cause
     if isinstance(cause, ApplicationError):
         if cause.type == MOVED:

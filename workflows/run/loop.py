@@ -1,7 +1,8 @@
 """The loop of every order's workflow: receive signals, reconcile, report, wait, continue as new.
 
 A run begins with a reconciliation, and all state is in the cluster. So a lost, duplicated or reordered signal is
-harmless, and a run can restart at any point. `schedule` decides how long the run waits.
+harmless, and a run can restart at any point. `schedule` decides how long the run waits, and `patches`
+explains how runs of earlier releases replay.
 """
 
 from __future__ import annotations
@@ -21,16 +22,16 @@ with workflow.unsafe.imports_passed_through():
     from workflows.reconcile.order import OrderRef
     from workflows.reconcile.times import rfc3339
     from workflows.reconcile.verdict import Outcome, Verdict
-    from workflows.run import display, waiting
+    from workflows.run import display, patches, waiting
     from workflows.run.failures import Finished, OrderChanged, StepFailed, failure_of
     from workflows.run.requests import Requests
-    from workflows.run.schedule import Attempt, Backoff, NextWait, Result, Woken, next_wait
+    from workflows.run.schedule import Attempt, NextWait, Result, Woken, next_wait
     from workflows.run.state import Described, RunState
 
+# A run continues as new after this many events, or signals.
 LONG_HISTORY = 500
-CONVERGED_HISTORY = 100
-_KEEPS_STEPS = "ready-keeps-its-steps"
 MANY_SIGNALS = 200
+_FORMER_READY_HISTORY = 100  # see `patches.READY_KEEPS_ITS_STEPS`
 
 Answer = TypeVar("Answer")
 
@@ -39,7 +40,7 @@ class Run:
     """One order's run: its signal, update and query handlers, and the loop around `reconcile`.
 
     usable    the status reads Ready, and nothing is known to be wrong with the order
-    orphaned  see `RunState`
+    orphaned  the input for a teardown if the order vanishes; `RunState` explains it
     """
 
     kind: ClassVar[OrderKind]
@@ -54,15 +55,10 @@ class Run:
         self.orphaned = before.orphaned
         self.result = Result(tearing_down=self.tearing_down, verdicts=before.verdicts)
         self.requests = Requests(resynced=before.resynced, question=before.question)
-        self.requests.awaits = before.question.is_pending and not self.tearing_down
-        self.late_writes = waiting.LateWrites(before.late_until, run_state is None or workflow.info().attempt > 1)
-        self._backoff = Backoff(
-            failures=before.failures,
-            failing_since=before.failing_since,
-            stuck_since=before.stuck_since,
-            grace_until=before.grace_until,
-            reasons=frozenset(verdict.reason for verdict in before.verdicts),
-        )
+        self.requests.answer_pending = before.question.is_pending and not self.tearing_down
+        is_first_run = run_state is None or workflow.info().attempt > 1
+        self.late_writes = waiting.LateWrites(before.late_until, is_first_run)
+        self._backoff = before.backoff()
         self._attempt = Attempt()
         self._wait = NextWait()
         self._patches: set[str] = set()
@@ -76,12 +72,12 @@ class Run:
     @workflow.signal(description="Reconcile now, reset the back-off, and ask Keystone. Sent by people; no payload.")
     def resync(self) -> None:
         self._backoff = self._backoff.reset()
-        self.requests.resyncs = True
+        self.requests.resync_arrived = True
         self.requests.add_manual()
 
     @workflow.update(description="Reconcile now and return the result.")
     async def resync_now(self) -> Described:
-        self.requests.resyncs = True
+        self.requests.resync_arrived = True
         await self.next_reconcile()
         await self.requests.until_answered()
         return self.describe()
@@ -96,7 +92,7 @@ class Run:
             note=self.result.note,
             left=self.result.left,
             next_look_seconds=self._wait.every,
-            pending=self.requests.awaits,
+            pending=self.requests.answer_pending,
         )
 
     async def next_reconcile(self) -> None:
@@ -108,11 +104,12 @@ class Run:
     # -- the loop -----------------------------------------------------------------------------------------------
 
     async def reconcile(self) -> None:
-        """One reconciliation. It hands its result to `report`, and raises `Finished` to end the run."""
+        """Reconciles once and passes the result to `report`. Raises `Finished` to end the run."""
         raise NotImplementedError
 
     async def reconcile_loop(self) -> None:
-        timer, woken = waiting.Timer(self.requests), Woken.EVENT
+        timer = waiting.Timer(self.requests)
+        woken = Woken.EVENT
         while True:
             begun = self._begin()
             try:
@@ -132,9 +129,10 @@ class Run:
         # A signal may mean that the outage is over, and one transient error must not cause another long pause.
         self._attempt = Attempt(tries_once=self._backoff.is_lasting(now) and not self.requests.pending)
         self.requests.begin()
-        # Marked well before the limit: an earlier release cannot fail a run in the task in which it continues as new.
-        if workflow.info().get_current_history_length() > CONVERGED_HISTORY // 2:
-            self.patched(_KEEPS_STEPS)
+        # The marker is set well before the former limit. After a rollback, the earlier release would meet it in the
+        # task in which it continues as new, where it could not fail the run and restart it.
+        if workflow.info().get_current_history_length() > _FORMER_READY_HISTORY // 2:
+            self.patched(patches.READY_KEEPS_ITS_STEPS)
         self.result = replace(self.result, note="", left=(), due_at=None, retried=False, steps=())
         return now
 
@@ -147,7 +145,8 @@ class Run:
             return self._backoff.pause_after_move
         except StepFailed as failure:
             self._backoff = replace(self._backoff, moves=0)
-            if self._defer_failure():
+            self._update_grace()
+            if self._attempt.in_grace:
                 self.result = replace(self.result, note=str(failure))
                 return pace.GRACE_PAUSE
             pause = self._count_failure()
@@ -162,14 +161,10 @@ class Run:
 
     def _end(self, begun: datetime, pause: float | None, woken: Woken) -> None:
         """Records the reconciliation, and plans the wait."""
-        if self._backoff.moves:
-            self._measure(begun, "moved")
-        else:
+        if not self._backoff.moves:  # an interrupted reconciliation has no result, so updates keep waiting
             self.requests.ended = self.requests.begun
-            if pause is not None or self.result.failed:
-                self._measure(begun, "error")
-            else:
-                self._measure(begun, "ready" if self.result.ready else "waiting")
+        label = display.result_label(self.result, moved=bool(self._backoff.moves), ended_early=pause is not None)
+        display.record_duration(self.kind, begun, label)
         self._wait, self._backoff = next_wait(
             self.result,
             self._backoff,
@@ -182,14 +177,16 @@ class Run:
         self._show()
 
     async def _finish(self, begun: datetime) -> bool:
-        """Prepares the end of the run. False if a signal has arrived, also while the last update was answered."""
+        """Prepares the end of the run. Returns False if a request has arrived, so that the run must go on."""
         if self.requests.pending:
             return False
         self.result = replace(self.result, note="Nothing is left to do for this order.")
-        self._measure(begun, "over")
+        display.record_duration(self.kind, begun, "over")
         await self.requests.close()
-        self.requests.closing = not self.requests.pending
-        return self.requests.closing
+        if self.requests.pending:
+            self.requests.closing = False
+            return False
+        return True
 
     async def _await_next(self) -> Woken:
         if self.requests.pending:
@@ -220,13 +217,14 @@ class Run:
             length > LONG_HISTORY
             or self.requests.received > MANY_SIGNALS
             or workflow.info().is_continue_as_new_suggested()
-            or self._was_cut_when_ready(length)
+            or self._is_at_former_limit(length)
         )
 
-    def _was_cut_when_ready(self, length: int) -> bool:
-        """Earlier releases left a Ready order's history sooner, which hid its steps. Runs without the mark do too."""
-        is_converged = self.result.ready and not self._backoff.moves and length > CONVERGED_HISTORY
-        return is_converged and _KEEPS_STEPS not in self._patches
+    def _is_at_former_limit(self, length: int) -> bool:
+        """True where an earlier release continued a Ready order as new, so that a replay of its run does too."""
+        if patches.READY_KEEPS_ITS_STEPS in self._patches:
+            return False
+        return self.result.ready and not self._backoff.moves and length > _FORMER_READY_HISTORY
 
     # -- for the phases -----------------------------------------------------------------------------------------
 
@@ -235,16 +233,17 @@ class Run:
     ) -> Answer:
         """Runs one activity. Raises `OrderChanged`, or `StepFailed` with the summary in its text."""
         begun = workflow.now()
-        follows = any(step.name == activity.name and step.after for step in self.kind.steps)
+        if retry is None:
+            retry = payloads.ONCE if self._attempt.tries_once else payloads.RETRY
         try:
             result: Answer = await workflow.execute_activity(
                 activity.name,
                 argument,
                 result_type=activity.result,
                 start_to_close_timeout=payloads.START_TO_CLOSE,
-                retry_policy=retry or (payloads.ONCE if self._attempt.tries_once else payloads.RETRY),
+                retry_policy=retry,
                 summary=display.label(self.kind, activity.name, self.result),
-                priority=self._priority(finishes=follows or activity in (payloads.REPORT, payloads.RELEASE)),
+                priority=self._priority(finishes=self._finishes(activity.name)),
             )
         except ActivityError as error:
             self._attempt.failed_after = workflow.now() - begun
@@ -252,10 +251,11 @@ class Run:
             raise failure_of(error, summary) from None
         return result
 
-    def observe(self, found: payloads.Admitted) -> None:
+    def observe(self, admitted: payloads.Admitted) -> None:
         """Records the order as it was read. An edit or a deletion ends a long back-off."""
-        before, self.order = self.order, found.order
-        self.ref = self.ref.under(found.made_on or self.ref.cluster)
+        before = self.order
+        self.order = admitted.order
+        self.ref = self.ref.under(admitted.made_on or self.ref.cluster)
         if before.uid and (before.uid, before.generation) != (self.order.uid, self.order.generation):
             self._backoff = replace(self._backoff, stuck_since=None)
         if self.requests.take_annotation(self.order):
@@ -263,7 +263,8 @@ class Run:
             self.on_annotation()
 
     def on_annotation(self) -> None:
-        self.requests.want_answer()
+        """Handles a new value of the annotation that requests a resync."""
+        self.requests.request_inspection()
 
     async def report(self, outcome: Outcome, note: str = "") -> None:
         """Writes the outcome to the order's status, unless the status is unchanged.
@@ -271,36 +272,37 @@ class Run:
         That decision is replayed. Rewording a note or a text in `conditions` changes the commands of runs that wrote
         the old text, and needs `workflow.patched`.
         """
-        deferred = any(verdict.trouble for verdict in outcome.verdicts) and self._defer_failure()
+        if any(verdict.trouble for verdict in outcome.verdicts):
+            self._update_grace()
         due_at = min((verdict.until for verdict in outcome.verdicts if verdict.until), default=None)
         self.result = replace(self.result, verdicts=outcome.verdicts, note=note, due_at=due_at, retried=outcome.retried)
-        if deferred:
-            return
+        if self._attempt.in_grace:
+            return  # the status keeps reading Ready
         types = self.kind.condition_types_of(self.order.spec)
-        verdicts = outcome.verdicts or self.outdated()
+        verdicts = outcome.verdicts or self.replacement_verdicts()
         patch = conditions.changes(
             self.order.status,
             self.order.generation,
             types,
             verdicts,
             outcome.fields | self.requests.status_fields(self.order),
-            note or self._cause(types, verdicts),
+            note or self._first_cause(types, verdicts),
             workflow.now(),
             conditions.PAUSED if self._reports_pause() else conditions.NOT_ALL_READY,
         )
         if patch is not None:
             version = self.order.resource_version
-            report = payloads.StatusPatch(ref=self.ref, uid=self.order.uid, resource_version=version, status=patch)
-            if not await self.step(payloads.REPORT, report, f"report {display.headline(self.result)}"):
+            request = payloads.StatusPatch(ref=self.ref, uid=self.order.uid, resource_version=version, status=patch)
+            if not await self.step(payloads.REPORT, request, f"report {display.headline(self.result)}"):
                 raise OrderChanged
         self.orphaned = None  # the order exists with its finalizer
 
-    def outdated(self) -> tuple[Verdict, ...]:
-        """The replacements for conditions whose cause is no longer checked. A report without verdicts writes them."""
+    def replacement_verdicts(self) -> tuple[Verdict, ...]:
+        """Returns the verdicts to write when an outcome has none, in place of conditions with outdated causes."""
         return ()
 
     def failure_verdict(self, type_: str, reason: str, failure: StepFailed) -> Outcome:
-        """The `…Error` verdict of a failed step. A reconciliation follows after a growing pause."""
+        """Counts a failed step, and returns its False verdict, which requests a retry after a growing pause."""
         if failure.type == payloads.TRANSPORT_RETRY_FAILED:
             reason = failure.type
         text = f"{failure} (tried again after a pause)"
@@ -314,12 +316,9 @@ class Run:
             self.result = replace(self.result, note=f"The order goes on as {workflow_type}.")
         await self.requests.close()
         run_state = RunState(
+            **self._backoff.lasting_fields(),
             verdicts=self.result.verdicts,
-            failures=self._backoff.failures,
-            failing_since=self._backoff.failing_since,
             late_until=self.late_writes.until,
-            grace_until=self._backoff.grace_until,
-            stuck_since=self._backoff.stuck_since,
             orphaned=self.orphaned,
             resynced=self.requests.resynced,
             question=self.requests.question,
@@ -327,38 +326,44 @@ class Run:
         workflow.continue_as_new(args=[run_state], workflow=workflow_type)
 
     def patched(self, name: str) -> bool:
-        """Like `workflow.patched`, but a run that replayed the old behaviour changes at its next reconciliation."""
-        if name in self._patches or workflow.patched(f"{name}-{self.requests.begun}"):
+        """True if the run has this change of `patches`. Once it has, no further marker is written."""
+        if name in self._patches or patches.patched(name, self.requests.begun):
             self._patches.add(name)
         return name in self._patches
 
     # -- inner parts --------------------------------------------------------------------------------------------
 
     def _priority(self, *, finishes: bool = False) -> Priority:
-        """Workers alternate between tenants, and finish a reconciliation before they begin another."""
+        """Returns the priority by which workers alternate between tenants, and finish begun reconciliations first."""
         key = fairness_key(self.order.plane_key, self.ref)
         return Priority(priority_key=payloads.FINISHING if finishes else None, fairness_key=key)
 
-    def _cause(self, types: tuple[str, ...], verdicts: tuple[Verdict, ...]) -> str:
-        """Asks for the patch last, so that the history of an order without a fault gets no marker."""
+    def _first_cause(self, types: tuple[str, ...], verdicts: tuple[Verdict, ...]) -> str:
+        """Returns the message of `Ready` that quotes the first False condition, or "" for the general message."""
         cause = conditions.first_cause(self.order.status, types, verdicts)
-        if cause and self.patched("ready-has-the-cause"):
+        if cause and self.patched(patches.READY_HAS_THE_CAUSE):
             return cause
         return ""
 
-    def _reports_pause(self) -> bool:
-        return bool(self.order.paused) and self.patched("reason-paused")
+    def _finishes(self, activity: str) -> bool:
+        """True for an activity that comes after a first step, or that ends the reconciliation."""
+        if activity in (payloads.REPORT.name, payloads.RELEASE.name):
+            return True
+        return any(step.name == activity and step.after for step in self.kind.steps)
 
-    def _defer_failure(self) -> bool:
-        """Keeps a Ready order Ready if another attempt fits its grace period. Returns True if it does."""
-        if not self.usable or not self.patched("ready-while-retried"):
-            return False
-        now, attempt = workflow.now(), self._attempt
-        self._backoff = self._backoff.with_grace(now - attempt.failed_after, self.result.verdicts)
-        attempt.in_grace = self._backoff.allows_retry(now, attempt.failed_after)
-        if attempt.in_grace:
-            self._backoff = replace(self._backoff, failures=0)
-        return attempt.in_grace
+    def _reports_pause(self) -> bool:
+        return bool(self.order.paused) and self.patched(patches.REASON_PAUSED)
+
+    def _update_grace(self) -> None:
+        """After a failed step, sets `in_grace` if the order is usable and another attempt fits its grace period."""
+        if not self.usable or not self.patched(patches.READY_WHILE_RETRIED):
+            return
+        now = workflow.now()
+        duration = self._attempt.failed_after
+        self._backoff = self._backoff.with_grace(now - duration, self.result.verdicts)
+        self._attempt.in_grace = self._backoff.allows_retry(now, duration)
+        if self._attempt.in_grace:
+            self._backoff = replace(self._backoff, failures=0)  # only a reported failure lengthens the pauses
 
     def _count_failure(self, *, probed: bool = False) -> float:
         """Records a failed step, and returns the pause that follows the reconciliation."""
@@ -372,20 +377,14 @@ class Run:
         self.result = replace(self.result, note=f"{failure} (since {since}; tried again after a pause)")
         if not self.order.uid:
             return
-        known = () if self.outdated() else self.result.verdicts
+        verdicts = () if self.replacement_verdicts() else self.result.verdicts
         try:
             # Earlier verdicts are omitted, because the order may have changed or been replaced since.
             await self.report(Outcome(verdicts=(), fields=dict(failure.known)), self.result.note)
         except (OrderChanged, StepFailed) as error:
             workflow.logger.info("could not report the failure in the status: %s", error)
         finally:
-            self.result = replace(self.result, verdicts=known)
-
-    def _measure(self, begun: datetime, result: str) -> None:
-        """Records a reconciliation's duration, including the waits for a worker. A replay records nothing."""
-        workflow.metric_meter().create_histogram_timedelta(
-            "c5c3_pass_duration", "Duration of one reconciliation of an order", "s"
-        ).record(workflow.now() - begun, {"kind": self.kind.name, "result": result})
+            self.result = replace(self.result, verdicts=verdicts)
 
     def _show(self) -> None:
         in_grace = self._attempt.in_grace

@@ -18,6 +18,7 @@ with workflow.unsafe.imports_passed_through():
     from workflows.reconcile import payloads
     from workflows.reconcile.question import Inspected, Inspecting
     from workflows.reconcile.verdict import Outcome, Verdict, not_ready
+    from workflows.run import patches
     from workflows.run.display import DELETING
     from workflows.run.failures import Finished, StepFailed
 
@@ -34,41 +35,44 @@ class Serving(Run):
     async def reconcile(self) -> None:
         try:
             admitted = await self._admit()
-            outcome = await self._inspected(admitted, await self.outcome(admitted))
+            outcome = await self.outcome(admitted)
+            outcome = await self._inspect(admitted, outcome)
         except StepFailed:
-            self.requests.awaits = False  # the failure is the answer to a resync
+            self.requests.answer_pending = False  # the failure is the answer to a resync
             raise
         await self.report(outcome, note=self.order.paused)
-        self.usable = self.usable or self.result.ready
+        if self.result.ready:
+            self.usable = True
 
     async def outcome(self, admitted: payloads.Admitted) -> Outcome:
-        """A gate's refusal, the result of the read-only check of a Ready order, or the result of the steps."""
+        """Returns a gate's refusal, or the read-only check of a Ready order, or else runs the steps."""
         if admitted.refused:
             return Outcome(verdicts=admitted.refused, fields=self.kind.undeclared(self.order.spec).fields)
-        if admitted.found is not None and not self._hurries(admitted.found):
+        if admitted.found is not None and not self._resync_needs_steps(admitted.found):
             return admitted.found
         resync = self.requests.is_manual
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane, resync=resync)
         return await run_steps(self.kind, inputs, self.execute)
 
-    def _hurries(self, found: Outcome) -> bool:
-        """True if a person has asked for a Ready order that waits for something. Its steps may end that wait."""
-        waits = any(verdict.requeue_after for verdict in found.verdicts)
-        return waits and self.requests.is_manual and self.patched("resync-runs-the-steps")
+    def _resync_needs_steps(self, checked: Outcome) -> bool:
+        """True at a resync of a Ready order that still waits for something, because its steps may end that wait."""
+        is_waiting = any(verdict.requeue_after for verdict in checked.verdicts)
+        return is_waiting and self.requests.is_manual and self.patched(patches.RESYNC_RUNS_THE_STEPS)
 
-    async def _inspected(self, admitted: payloads.Admitted, outcome: Outcome) -> Outcome:
-        """The outcome after the kind's inspection, if that has work."""
+    async def _inspect(self, admitted: payloads.Admitted, outcome: Outcome) -> Outcome:
+        """Runs the kind's inspection if one is needed, and returns the outcome with the inspection's verdicts."""
         inspection = self.kind.inspection
         question = self.requests.question
         if inspection is None or admitted.refused:
-            # The gate of a refused admin opens only for a login that works, so the next question may try it.
-            self.requests.keep(question.dropped().model_copy(update={"refused": False}))
+            # If Keystone has refused the admin's login, the gate opens only once the login works again. So the
+            # refusal is forgotten, and the next inspection may log in.
+            self.requests.set_question(question.dropped().model_copy(update={"refused": False}))
             return outcome
         if self.usable and any(verdict.trouble for verdict in outcome.verdicts):
-            self.requests.awaits = False  # the question stays for the next attempt
+            self.requests.answer_pending = False  # the question stays for the next attempt
             return outcome
-        if not question.needs_inspection(outcome) or not self.patched("resync-inspects"):
-            self.requests.keep(question.dropped())
+        if not question.needs_inspection(outcome) or not self.patched(patches.RESYNC_INSPECTS):
+            self.requests.set_question(question.dropped())
             return outcome
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane).with_status(outcome.fields)
         inspected = await self.step(
@@ -77,7 +81,7 @@ class Serving(Run):
             f"{inspection.inspector.summary} about {self.ref.key}",
             self._retry,
         )
-        self.requests.keep(inspected.question)
+        self.requests.set_question(inspected.question)
         self.result = replace(self.result, steps=outcome.verdicts)
         return outcome.model_copy(update={"verdicts": inspected.verdicts})
 
@@ -88,38 +92,48 @@ class Serving(Run):
             outcome = await self.step(payloads.Activity(step.name, Outcome), inputs, summary, self._retry)
         except StepFailed as failure:
             if step.errors is not None and failure.type not in step.errors:
-                raise
+                raise  # `Ready` reports this error
             return self.failure_verdict(step.condition.type, step.condition.error, failure)
-        self.usable = self.usable and all(verdict.status for verdict in outcome.verdicts)
+        if not all(verdict.status for verdict in outcome.verdicts):
+            self.usable = False
         return outcome
 
     async def _admit(self) -> payloads.Admitted:
         """Reads the order. If it is deleted, the run continues as its teardown."""
         teardown = f"{self.kind.name}Teardown"
-        state = " (Ready)" if self.result.ready else ""
-        found = await self.step(payloads.ADMIT, self.ref, f"admit {self.ref.key}{state}")
-        self.observe(found)
-        if found.state is payloads.State.GONE:
-            if self.orphaned is None or found.unknown:
+        suffix = " (Ready)" if self.result.ready else ""
+        admitted = await self.step(payloads.ADMIT, self.ref, f"admit {self.ref.key}{suffix}")
+        self.observe(admitted)
+        order = admitted.order
+
+        if admitted.state is payloads.State.GONE:
+            if self.orphaned is None or admitted.unknown:
                 raise Finished
             # The API server deletes an order at once if it had no finalizer when the request arrived.
             await self.hand_over(teardown)
-        begun = payloads.StepInput(ref=self.ref, order=found.order, plane=found.plane, gone=True)
-        self.orphaned = begun if found.begun else None
-        if found.state is payloads.State.DELETING:
-            if not found.order.finalized:
-                raise Finished
+
+        self.orphaned = None
+        if admitted.begun:
+            self.orphaned = payloads.StepInput(ref=self.ref, order=order, plane=admitted.plane, gone=True)
+
+        if admitted.state is payloads.State.DELETING:
+            if not order.finalized:
+                raise Finished  # nothing was made, or the teardown is over
             self.late_writes.allow_for_earlier_run()
             await self.hand_over(teardown)
-        self.late_writes.after_admission(new=found.begun or not found.order.finalized)
-        self.result = replace(self.result, gated=bool(found.refused))
-        self.usable = found.order.was_ready and not (found.broken or found.refused or found.order.paused)
-        self._retry = _RETRY_BROKEN if found.broken else None
+
+        self.late_writes.after_admission(new=admitted.begun or not order.finalized)
+        self.result = replace(self.result, gated=bool(admitted.refused))
+        self.usable = order.was_ready and not (admitted.broken or admitted.refused or order.paused)
         if self.usable:
             self._retry = _RETRY_USABLE
-        if found.trouble:
-            raise StepFailed(found.trouble)
-        return found
+        elif admitted.broken:
+            self._retry = _RETRY_BROKEN
+        else:
+            self._retry = None
+        if admitted.trouble:
+            raise StepFailed(admitted.trouble)
+        return admitted
 
 
 class Teardown(Run):
@@ -135,7 +149,7 @@ class Teardown(Run):
         examined = await self.step(payloads.EXAMINE, self.ref, f"examine {self.ref.key}")
         self.observe(examined)
         if examined.state is payloads.State.PRESENT:
-            await self.hand_over(self.kind.name)
+            await self.hand_over(self.kind.name)  # a new order has the name
         if examined.state is payloads.State.GONE and self.orphaned is not None and not examined.unknown:
             await self._remove_orphans(self.orphaned)
             return
@@ -145,45 +159,44 @@ class Teardown(Run):
         if examined.trouble:
             raise StepFailed(examined.trouble)
         if self.order.paused:
-            self._waits_for((self.order.paused,))
+            self._record_obstacles((self.order.paused,))
             await self.report(Outcome(verdicts=()), note=f"Deletion waits: {self.order.paused}")
         else:
             await self._remove_and_release(examined)
 
-    def outdated(self) -> tuple[Verdict, ...]:
-        """No step runs during a deletion, so a False condition names a lifted hold or a cause from before."""
-        unmet = {
-            each.get("type") for each in self.order.status.get("conditions") or () if each.get("status") == "False"
-        }
-        types = [each for each in self.kind.condition_types if each in unmet]
-        if not types or self.order.paused or not self.patched("deletion-replaces-causes"):
+    def replacement_verdicts(self) -> tuple[Verdict, ...]:
+        """Returns a `Deleting` verdict for each False condition. No step runs any more that would update its cause."""
+        stored = self.order.status.get("conditions") or ()
+        unmet = {condition.get("type") for condition in stored if condition.get("status") == "False"}
+        types = [type_ for type_ in self.kind.condition_types if type_ in unmet]
+        if not types or self.order.paused or not self.patched(patches.DELETION_REPLACES_CAUSES):
             return ()
-        return tuple(not_ready(each, DELETING, "The order is being deleted.") for each in types)
+        return tuple(not_ready(type_, DELETING, "The order is being deleted.") for type_ in types)
 
     async def _remove_and_release(self, examined: payloads.Admitted) -> None:
         resync = self.requests.is_manual
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=examined.plane, resync=resync)
-        removal = await self._remove(inputs, f"remove the children of {self.ref.key}")
-        for name in examined.names:
-            if removal.held or removal.left:
+        remains = await self._remove(inputs, f"remove the children of {self.ref.key}")
+        for name in examined.names:  # a target cluster may have had several names, each with its own children
+            if remains.held or remains.left:
                 break
             named = inputs.model_copy(update={"ref": self.ref.under(name)})
-            removal = await self._remove(named, f"remove what {self.ref.key} made on {name}")
-        if removal.held:
-            await self.report(Outcome(verdicts=removal.held))
-        elif removal.left:
-            self._waits_for(removal.left)
-            outcome = Outcome(verdicts=(), retried=removal.retried)
-            await self.report(outcome, note=f"Deletion waits for {'; '.join(removal.left)}")
+            remains = await self._remove(named, f"remove what {self.ref.key} made on {name}")
+        if remains.held:
+            await self.report(Outcome(verdicts=remains.held))
+        elif remains.left:
+            self._record_obstacles(remains.left)
+            outcome = Outcome(verdicts=(), retried=remains.retried)
+            await self.report(outcome, note=f"Deletion waits for {'; '.join(remains.left)}")
         else:
             await self.step(payloads.RELEASE, inputs, f"release {self.ref.key}")
             raise Finished
 
     async def _remove_orphans(self, inputs: payloads.StepInput) -> None:
         """Removes the children of an order that vanished before its finalizer took effect."""
-        removal = await self._remove(inputs, f"remove the children of {self.ref.key}, which is gone")
-        self._waits_for(removal.left or tuple(verdict.message for verdict in removal.held))
-        if not (removal.left or removal.held):
+        remains = await self._remove(inputs, f"remove the children of {self.ref.key}, which is gone")
+        self._record_obstacles(remains.left or tuple(verdict.message for verdict in remains.held))
+        if not (remains.left or remains.held):
             raise Finished
 
     async def _remove(self, inputs: payloads.StepInput, summary: str) -> payloads.Remains:
@@ -191,5 +204,5 @@ class Teardown(Run):
         retry = None if inputs.plane else payloads.RETRY  # without the plane, no later removal makes up for a failure
         return await self.step(payloads.Activity(self.kind.removal.activity, payloads.Remains), inputs, summary, retry)
 
-    def _waits_for(self, left: tuple[str, ...]) -> None:
+    def _record_obstacles(self, left: tuple[str, ...]) -> None:
         self.result = replace(self.result, left=left)

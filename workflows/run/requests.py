@@ -9,23 +9,24 @@ from temporalio import workflow
 from workflows.api.requests import LAST_RESYNC
 from workflows.reconcile.payloads import OrderSeen
 from workflows.reconcile.question import Question
+from workflows.run import patches
 
 
 @dataclass
 class Requests:
-    """Counts the requests and the reconciliations of one run.
+    """Counts the requests and the reconciliations of one run. Reconciliations are numbered from 1.
 
-    pending   a request has arrived since the current reconciliation began
-    manual    the number of the latest reconciliation that a person has requested
-    received  the number of requests
-    begun     the number of the latest reconciliation
-    ended     the number of the latest reconciliation that has a result
-    awaited   the number of the reconciliation that an update waits for
-    closing   the run is about to end or to continue as new
-    resynced  the last value of the annotation `RESYNC_REQUESTED` that was taken
-    resyncs   a resync has arrived since the current reconciliation began
-    question  the state of the kind's inspection
-    awaits    the last inspection has left the question pending, so a resync does not count as handled yet
+    pending         a request has arrived since the current reconciliation began
+    manual          the number of the latest reconciliation that a person has requested
+    received        the number of requests
+    begun           the number of the latest reconciliation
+    ended           the number of the latest reconciliation that has a result
+    awaited         the number of the reconciliation that an update waits for
+    closing         the run is about to end or to continue as new
+    resynced        the last value of the annotation `RESYNC_REQUESTED` that was handled
+    resync_arrived  a resync has arrived since the current reconciliation began
+    question        the state of the kind's inspection, which asks Keystone for changes by hand
+    answer_pending  the inspection has no answer yet, so a resync does not count as handled
     """
 
     pending: bool = False
@@ -36,9 +37,9 @@ class Requests:
     awaited: int = 0
     closing: bool = False
     resynced: str = ""
-    resyncs: bool = False
+    resync_arrived: bool = False
     question: Question = field(default_factory=Question)
-    awaits: bool = False
+    answer_pending: bool = False
 
     def add(self) -> None:
         self.pending = True
@@ -54,15 +55,15 @@ class Requests:
         self._take_resyncs()
 
     def _take_resyncs(self) -> None:
-        if self.resyncs:
-            self.want_answer()
-        self.resyncs = False
+        if self.resync_arrived:
+            self.request_inspection()
+        self.resync_arrived = False
 
-    def keep(self, question: Question) -> None:
+    def set_question(self, question: Question) -> None:
         self.question = question
-        self.awaits = question.is_pending
+        self.answer_pending = question.is_pending
 
-    def want_answer(self) -> None:
+    def request_inspection(self) -> None:
         self.question = self.question.model_copy(update={"wanted": True})
 
     @property
@@ -71,9 +72,10 @@ class Requests:
         return self.ended < self.manual <= self.begun
 
     def take_annotation(self, order: OrderSeen) -> bool:
-        """Counts the current reconciliation as requested by a person if the annotation is new. Returns True if it is.
+        """Handles a new value of the resync annotation, and returns True if there is one.
 
-        The run remembers the value too, because the API server drops it from the status under an older definition.
+        The current reconciliation then counts as requested by a person. The run remembers the value itself, because
+        the API server drops it from the status under an older CRD.
         """
         if not self._is_unhandled(order) or order.resync == self.resynced:
             return False
@@ -82,14 +84,17 @@ class Requests:
         return True
 
     def status_fields(self, order: OrderSeen) -> dict[str, str]:
-        """Records the annotation's value in the status, unless it is there or its answer is still to come."""
-        return {LAST_RESYNC: order.resync} if self._is_unhandled(order) and not self.awaits else {}
+        """Returns the status field that acknowledges a new resync annotation, once the inspection has its answer."""
+        if self._is_unhandled(order) and not self.answer_pending:
+            return {LAST_RESYNC: order.resync}
+        return {}
 
     def _is_unhandled(self, order: OrderSeen) -> bool:
+        """True if the order has a resync annotation that its status does not acknowledge yet."""
         if order.resync in ("", order.status.get(LAST_RESYNC)):
             return False
         # During an upgrade, an earlier release may have run this workflow with the result of a newer `admit`.
-        return bool(self.resynced) or workflow.patched(f"resync-annotation-{self.begun}")
+        return bool(self.resynced) or patches.patched(patches.RESYNC_ANNOTATION, self.begun)
 
     def reserve_next(self) -> int:
         """Defers continue-as-new until the next reconciliation has ended, and returns that reconciliation's number."""
@@ -101,8 +106,8 @@ class Requests:
         await workflow.wait_condition(lambda: self.ended >= number or self.closing)
 
     async def until_answered(self) -> None:
-        """Waits for the answer to an open question, but not for a question that has yet to begin."""
-        while self.awaits and self.question.id and not self.closing:
+        """Waits for the answer of an inspection that has begun. It does not wait for one that has yet to begin."""
+        while self.answer_pending and self.question.id and not self.closing:
             await self.until_ended(self.ended + 1)
 
     async def close(self) -> None:

@@ -11,33 +11,41 @@ with workflow.unsafe.imports_passed_through():
     from workflows.api.controlplane import ControlPlane
     from workflows.reconcile import payloads
     from workflows.reconcile.verdict import Outcome, Verdict
+    from workflows.run import patches
     from workflows.run.failures import OrderChanged, StepFailed
     from workflows.run.state import Rotated
 
 
 class Rotating(Serving):
-    """A request is recorded on a child, where it outlasts the run and the annotation. The steps make the credential."""
+    """Records each request for a rotation on a child, where it outlasts the run. The steps then make the credential."""
 
     _plane: ControlPlane | None = None
     _generation = 0
-    _refused = ""
-    _recorded = ("", False)
+    _gate_message = ""
+    _recorded_request: tuple[str, bool] | None = None
+
+    @property
+    def _is_request_recorded(self) -> bool:
+        """True if this run has already recorded the rotation that the order's annotation requests."""
+        return self._recorded_request == (self.order.replaces, self.order.revokes)
 
     def credential_verdicts(self) -> tuple[Verdict, ...]:
+        """Returns the verdicts that must be True for the credential to count as delivered."""
         return self.result.verdicts
 
     def no_credential(self) -> str:
-        """The refusal for an order without a credential."""
+        """Returns the error message of `rotate` for an order without a credential."""
         return f"{self.ref.key} has no credential yet; see its {self.kind.condition_types[0]} condition"
 
     def on_annotation(self) -> None:
-        """`rotate` writes the annotation of a resync too, and must not use up the question of that minute."""
-        if not self.order.replaces or self._recorded == (self.order.replaces, self.order.revokes):
+        """Skips the inspection if the resync comes with a rotation, because only one inspection a minute is allowed."""
+        is_rotation = bool(self.order.replaces) and not self._is_request_recorded
+        if not is_rotation:
             super().on_annotation()
 
     async def outcome(self, admitted: payloads.Admitted) -> Outcome:
         self._plane = admitted.plane
-        self._refused = next((f"{v.reason}: {v.message}" for v in admitted.refused if not v.status), "")
+        self._gate_message = _first_obstacle(admitted.refused)
         if self._has_new_request(admitted):
             outcome = await self._outcome_with_request(admitted)
         else:
@@ -46,25 +54,27 @@ class Rotating(Serving):
         return outcome
 
     def _has_new_request(self, admitted: payloads.Admitted) -> bool:
-        """An annotation counts once, because each request skips a failed generation. A `resync` repeats it."""
+        """True if the order's annotation requests a rotation that has to be recorded now."""
         order = self.order
         if not order.replaces or order.paused or admitted.refused:
             return False
-        if self._recorded == (order.replaces, order.revokes) and not self.requests.is_manual:
+        # Each request skips a failed generation, so an annotation counts once. Only a resync repeats it.
+        if self._is_request_recorded and not self.requests.is_manual:
             return False
-        return self.patched("rotate-annotation")
+        return self.patched(patches.ROTATE_ANNOTATION)
 
     async def _outcome_with_request(self, admitted: payloads.Admitted) -> Outcome:
-        """The steps run even if the request could not be recorded, because they may repair the child that takes it."""
-        unchecked = admitted.model_copy(update={"found": None})
+        """Records the requested rotation, and then runs the steps."""
+        unchecked = admitted.model_copy(update={"found": None})  # makes the steps run for a Ready order too
         try:
             await self._request(self._generation_in(Outcome(verdicts=())))
         except StepFailed:
+            # The steps still run, because they may repair the child on which the request is recorded.
             outcome = await super().outcome(unchecked)
             if all(verdict.status for verdict in outcome.verdicts):
                 raise  # a Ready order would not be reconciled again
             return outcome
-        self._recorded = (self.order.replaces, self.order.revokes)
+        self._recorded_request = (self.order.replaces, self.order.revokes)
         return await super().outcome(unchecked)
 
     async def _request(self, generation: int) -> None:
@@ -78,7 +88,7 @@ class Rotating(Serving):
         )
 
     def _generation_in(self, outcome: Outcome) -> int:
-        """The live generation once this outcome is in the status."""
+        """Returns the generation of the live credential according to the status and this outcome."""
         assert self.kind.credential is not None, "only a kind with a credential extends this class"
         return self.kind.credential(self.order.spec, {**self.order.status, **outcome.fields}).generation
 
@@ -86,8 +96,7 @@ class Rotating(Serving):
     async def rotate(self) -> Rotated:
         # The credential is unknown until the run's first reconciliation has ended.
         await self.requests.until_ended(1)
-        if (reason := self._why_not()) is not None:
-            raise ApplicationError(reason, type="NotRotated")
+        self._check_may_rotate()
         self.requests.reserve_next()
         before = self._generation
         try:
@@ -95,15 +104,16 @@ class Rotating(Serving):
         except (StepFailed, OrderChanged) as error:
             raise ApplicationError(f"not rotated: {error}", type="NotRotated") from None
         await self.next_reconcile()
-        verdicts = self.credential_verdicts()
-        waits_on = next((f"{each.reason}: {each.message}" for each in verdicts if not each.status), "")
-        if not waits_on and not (verdicts and self._generation > before):
-            waits_on = self.result.note or (verdicts[0].message if verdicts else "the next reconciliation")
+        waits_on = self._delivery_obstacle(before)
         return Rotated(generation=self._generation, delivered=not waits_on, waits_on=waits_on)
 
     @rotate.validator
     def _may_rotate(self) -> None:
-        if self.requests.ended and (reason := self._why_not()) is not None:
+        if self.requests.ended:
+            self._check_may_rotate()
+
+    def _check_may_rotate(self) -> None:
+        if reason := self._why_not():
             raise ApplicationError(reason, type="NotRotated")
 
     def _why_not(self) -> str | None:
@@ -113,6 +123,24 @@ class Rotating(Serving):
             return f"{self.ref.key} could not be read yet ({self.result.note}); ask again"
         if self.order.paused:
             return f"nothing is written for {self.ref.key}: {self.order.paused}"
-        if self._refused:
-            return f"{self.ref.key} is not served: {self._refused}"
-        return self.no_credential() if self._plane is None or not self._generation else None
+        if self._gate_message:
+            return f"{self.ref.key} is not served: {self._gate_message}"
+        if self._plane is None or not self._generation:
+            return self.no_credential()
+        return None
+
+    def _delivery_obstacle(self, replaced: int) -> str:
+        """Returns why the credential after generation `replaced` is not delivered yet, or "" if it is."""
+        verdicts = self.credential_verdicts()
+        if obstacle := _first_obstacle(verdicts):
+            return obstacle
+        if verdicts and self._generation > replaced:
+            return ""
+        if self.result.note:
+            return self.result.note
+        return verdicts[0].message if verdicts else "the next reconciliation"
+
+
+def _first_obstacle(verdicts: tuple[Verdict, ...]) -> str:
+    """Returns reason and message of the first False verdict, or "" if all are True."""
+    return next((f"{verdict.reason}: {verdict.message}" for verdict in verdicts if not verdict.status), "")

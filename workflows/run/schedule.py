@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
+from typing import Any
 
 from workflows.reconcile import pace
 from workflows.reconcile.times import doubled
@@ -57,7 +58,7 @@ class Result:
 
     @property
     def final(self) -> bool:
-        """True for a refusal that only a signal can end."""
+        """True if a condition is False and only a signal can change that, such as an invalid name."""
         return any(verdict.requeue_after is None for verdict in self.unmet)
 
 
@@ -67,7 +68,7 @@ class Backoff:
 
     failures       the failed reconciliations in a row
     failing_since  the time of the first of them, for the status
-    stuck_since    since when reconciliations have failed, or have been repeated with the same reasons
+    stuck_since    since when reconciliations have failed, or have ended with the same reasons. It sets the pause
     grace_until    the time until which a Ready order does not report its failing step
     moves          the reconciliations in a row that a change of the order has interrupted
     reasons        the reasons of the last result without a failure
@@ -80,7 +81,12 @@ class Backoff:
     moves: int = 0
     reasons: frozenset[str] = frozenset()
 
+    def lasting_fields(self) -> dict[str, Any]:
+        """Returns the fields that `RunState` passes to the next run."""
+        return {name: getattr(self, name) for name in ("failures", "failing_since", "stuck_since", "grace_until")}
+
     def stuck_for(self, now: datetime) -> float:
+        """Returns the seconds without progress."""
         return (now - self.stuck_since).total_seconds() if self.stuck_since else 0
 
     def is_lasting(self, now: datetime) -> bool:
@@ -88,37 +94,40 @@ class Backoff:
         return self.failures > 0 and self.stuck_for(now) > pace.RECENT_SECONDS
 
     def after_failure(self, now: datetime, *, counted: bool) -> Backoff:
-        """`counted` is True if another step of the same reconciliation has failed before."""
+        """Returns the back-off after a failed step. `counted` is True if this reconciliation has failed before."""
         failures = self.failures if counted else self.failures + 1
-        stuck_since = now if failures == 1 else self.stuck_since or now
+        stuck_since = self.stuck_since
+        if failures == 1 or stuck_since is None:
+            stuck_since = now
         return replace(self, failures=failures, failing_since=self.failing_since or now, stuck_since=stuck_since)
 
     def reset(self) -> Backoff:
-        """A person has requested a reconciliation, so the next failure has the shortest pause."""
+        """Returns the back-off after a person's request, so that the next failure has the shortest pause."""
         return replace(self, failures=0, stuck_since=None)
 
     def after_success(self) -> Backoff:
+        # The end of an error is progress. An order that was stuck without an error may still be.
         stuck_since = None if self.failures else self.stuck_since
         return replace(self, failures=0, failing_since=None, stuck_since=stuck_since, grace_until=None)
 
     def with_grace(self, failing_from: datetime, verdicts: Sequence[Verdict]) -> Backoff:
-        """Begins the grace period of a Ready order, unless it has begun. It ends when a verdict expires, too."""
+        """Begins a Ready order's grace period, unless it has begun. It ends early if a verdict expires."""
         ends = [failing_from + timedelta(seconds=pace.GRACE_SECONDS)]
         ends += [verdict.until for verdict in verdicts if verdict.until]
         return replace(self, grace_until=self.grace_until or min(ends))
 
-    def allows_retry(self, now: datetime, lasts: timedelta) -> bool:
+    def allows_retry(self, now: datetime, duration: timedelta) -> bool:
         """True if another attempt of this length would end within the grace period."""
-        end = now + timedelta(seconds=pace.GRACE_PAUSE) + lasts
+        end = now + timedelta(seconds=pace.GRACE_PAUSE) + duration
         return self.grace_until is not None and end <= self.grace_until
 
     def pause(self, now: datetime, *, probed: bool = False) -> float:
-        """The pause after a failure. `probed` is True if the watcher signals the order when the cause ends."""
+        """Returns the pause after a failure. `probed` is True if the watcher signals the order when the cause ends."""
         return pace.pause(self.failures, self.stuck_for(now), probed=probed)
 
     @property
     def pause_after_move(self) -> float:
-        """A client that writes the order continuously must not cause continuous reads."""
+        """The pause after a change of the order. It grows, so that continuous edits do not cause continuous reads."""
         return doubled(0.2, self.moves, pace.FIRST_PAUSE)
 
 
@@ -150,9 +159,9 @@ class Woken(Enum):
 class NextWait:
     """The wait before the next reconciliation.
 
-    every    seconds between polls; None waits for a signal or a date
-    is_backoff    a poll cannot detect progress, so a reconciliation follows after `every`
-    refresh  seconds until an unconditional reconciliation
+    every       seconds between polls; None waits for a signal or a date
+    is_backoff  the wait is the pause after an error. Nothing is polled, and a reconciliation follows after `every`
+    refresh     seconds until an unconditional reconciliation
     """
 
     every: float | None = None
@@ -170,7 +179,7 @@ def next_wait(
     paused: bool = False,
     check_every: float | None = None,
 ) -> tuple[NextWait, Backoff]:
-    """The wait after a reconciliation, and the back-off with that reconciliation recorded.
+    """Returns the wait after a reconciliation, and the back-off with that reconciliation recorded.
 
     pause        the back-off in seconds if the reconciliation ended early
     woken        what began the reconciliation
@@ -182,29 +191,32 @@ def next_wait(
         delays.append(pace.FIRST_PAUSE)
     if paused:
         delays.append(FROZEN_SECONDS)
-    waits = bool(result.unmet) and not result.final and not result.tearing_down
-    refresh = UNREADY_REFRESH_SECONDS if waits else None
+    is_waiting = bool(result.unmet) and not result.final and not result.tearing_down
+    refresh = UNREADY_REFRESH_SECONDS if is_waiting else None
+
+    # A read-only check cannot show that an error is over, so a whole reconciliation follows the pause.
     if pause is not None:
         return NextWait(pause, is_backoff=True, refresh=refresh), backoff
     if result.failed:
         return NextWait(min(delays), is_backoff=True, refresh=refresh), backoff
+
     if check_every is not None and not result.final:
-        delays.append(check_every)
+        delays.append(check_every)  # events from a target cluster may be lost
     backoff = _with_progress(result, backoff, now, woken)
     if not delays:
-        return NextWait(), backoff
+        return NextWait(), backoff  # only a signal or a date ends this wait
     requested = max(min(delays), pace.repeat_interval(backoff.stuck_for(now)))
     # After hours without progress, frequent polls are as useless as they are behind a gate.
-    watched = result.gated or paused or woken is Woken.REFRESH
-    return NextWait(pace.first_interval(requested, watched=watched), refresh=refresh), backoff
+    only_events_help = result.gated or paused or woken is Woken.REFRESH
+    return NextWait(pace.first_interval(requested, watched=only_events_help), refresh=refresh), backoff
 
 
 def _with_progress(result: Result, backoff: Backoff, now: datetime, woken: Woken) -> Backoff:
-    """An order is stuck while its frequent polls cause reconciliations that end with the same reasons."""
+    """Updates `stuck_since`. An order is stuck while frequent polls cause reconciliations with the same reasons."""
     reasons = frozenset(verdict.reason for verdict in result.verdicts)
     intervals = (verdict.requeue_after for verdict in result.verdicts if verdict.requeue_after)
-    frequent = bool(result.left) or any(interval < FROZEN_SECONDS for interval in intervals)
-    if reasons != backoff.reasons or not frequent:
+    polls_often = bool(result.left) or any(interval < FROZEN_SECONDS for interval in intervals)
+    if reasons != backoff.reasons or not polls_often:
         return replace(backoff, reasons=reasons, stuck_since=None)
     if result.retried:
         return replace(backoff, stuck_since=None)  # rarer reconciliations would delay the end of an outage

@@ -10,17 +10,20 @@ from workflows.api.meta import Model
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.question import Question
 from workflows.reconcile.verdict import Verdict
+from workflows.run.schedule import Backoff
 
 
 class RunState(Model):
-    """The state that survives continue-as-new.
+    """The state that survives continue-as-new. The aliases are the names in stored histories.
 
-    late_until      the time until which a timed-out or abandoned step might still write
-    grace_until     the time until which a Ready order does not report its failing step
-    stuck_since     since when reconciliations have failed, or have been repeated without progress
-    orphaned        the input for a teardown if the order vanishes; set from adding the finalizer until it is confirmed
-    resynced        the last value of the annotation that has requested a reconciliation
-    question        the state of the kind's inspection
+    `failures`, `failing_since`, `stuck_since` and `grace_until` are the fields of `Backoff`.
+
+    verdicts    the result of the last reconciliation
+    late_until  the time until which a timed-out or abandoned step might still write
+    orphaned    the input for a teardown if the order vanishes. It is set when the finalizer is added, because a
+                deletion that is already under way ignores the finalizer. A status write clears it
+    resynced    the last value of the annotation that has requested a reconciliation
+    question    the state of the kind's inspection
     """
 
     verdicts: tuple[Verdict, ...] = ()
@@ -32,6 +35,16 @@ class RunState(Model):
     orphaned: StepInput | None = Field(None, alias="bereft")
     resynced: str = ""
     question: Question = Question()
+
+    def backoff(self) -> Backoff:
+        """Returns the back-off with which the next run begins."""
+        return Backoff(
+            failures=self.failures,
+            failing_since=self.failing_since,
+            stuck_since=self.stuck_since,
+            grace_until=self.grace_until,
+            reasons=frozenset(verdict.reason for verdict in self.verdicts),
+        )
 
 
 class Described(Model):

@@ -15,7 +15,7 @@ from temporalio.workflow import ActivityCancellationType
 
 from workflows.reconcile import pace, payloads
 from workflows.reconcile.times import rfc3339
-from workflows.run import display
+from workflows.run import display, patches
 from workflows.run.requests import Requests
 from workflows.run.schedule import Woken
 
@@ -44,7 +44,9 @@ async def poll(wait: payloads.Wait, priority: Priority, requests: Requests) -> W
             await workflow.wait_condition(lambda: requests.pending, timeout=wait.every)
     if wait.refresh is not None and workflow.now() - begun >= timedelta(seconds=wait.refresh - 1):
         return Woken.REFRESH
-    return Woken.EVENT if wait.is_backoff or requests.pending else Woken.POLL
+    if wait.is_backoff or requests.pending:
+        return Woken.EVENT
+    return Woken.POLL
 
 
 class Timer:
@@ -56,7 +58,7 @@ class Timer:
         self._task: asyncio.Task[None] | None = None
 
     def set(self, date: datetime | None) -> None:
-        """An unchanged date adds no events to the history."""
+        """Moves the timer to this date, or cancels it for None. An unchanged date adds no events to the history."""
         if self._task is not None:
             if date == self._date and not self._task.done():
                 return
@@ -84,12 +86,14 @@ class LateWrites:
     first_run: bool
 
     def after_failure(self, error: ActivityError) -> None:
+        """Extends `until` if the failed activity may still be running."""
         if isinstance(error.cause, TemporalTimeout):
             self.until = workflow.now() + payloads.STEP_DEADLINE
         elif isinstance(error.cause, CancelledError):  # a person cancelled the run; the activity keeps running
             self.until = workflow.now() + payloads.START_TO_CLOSE
 
     def allow_for_earlier_run(self) -> None:
+        """Extends `until` if a step of a terminated or failed run may still be running."""
         if self.first_run:
             self.until = workflow.now() + payloads.START_TO_CLOSE
 
@@ -100,7 +104,8 @@ class LateWrites:
         self.first_run = False
 
     async def outlast(self) -> None:
-        if workflow.info().attempt > 1 and workflow.patched("a-reborn-teardown-waits"):
+        """Sleeps until no earlier step can write any more."""
+        if workflow.info().attempt > 1 and workflow.patched(patches.RETRIED_TEARDOWN_WAITS):
             self.allow_for_earlier_run()
         if self.until is not None and self.until > workflow.now():
             # Capped, because the server's clock may have been wrong when the time was set.

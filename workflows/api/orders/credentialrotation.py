@@ -9,7 +9,7 @@ ACCOUNT = "serviceAccountPassword"
 
 
 class CredentialRotationSpec(Model):
-    """`spec`. The fields with days have no effect."""
+    """The spec of a CredentialRotation. The three fields that count days are accepted and have no effect."""
 
     target: str = ""
     keystone_service: str = ""
@@ -21,8 +21,9 @@ class CredentialRotationSpec(Model):
 
 
 class CredentialRotationStatus(Model):
-    """`replaces` identifies the credential that is being replaced: an account's generation, or an object's uid.
+    """The status of a CredentialRotation.
 
+    replaces      identifies the credential that is being replaced: an account's generation, or an object's uid
     target_state  `Target.state` when the rotation was first requested
     """
 

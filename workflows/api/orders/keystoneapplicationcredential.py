@@ -9,7 +9,7 @@ from workflows.api.secret import LoginSecretSpec
 
 
 class KeystoneApplicationCredentialSpec(Model):
-    """`spec`. `credentialGeneration` is the lowest generation to hold."""
+    """The order's spec. Raising `credentialGeneration` above the live one requests a rotation."""
 
     control_plane_ref: ControlPlaneRef
     user_ref: NameRef

@@ -8,7 +8,7 @@ from workflows.api.orders.keystoneservice import Endpoint
 
 
 class KeystoneCatalogEntrySpec(Model):
-    """`spec`. Without `serviceName`, the service has the order's name."""
+    """The order's spec. Without `serviceName`, the service has the order's name."""
 
     control_plane_ref: ControlPlaneRef
     service_type: str

@@ -9,13 +9,13 @@ from workflows.api.meta import Model
 
 
 class KeystoneProjectSpec(Model):
-    """`spec`."""
+    """The order's spec."""
 
     control_plane_ref: ControlPlaneRef
     project_name: str = ""
 
     def effective_name(self, metadata_name: str) -> str:
-        """The project's name in Keystone: `projectName`, or the order's own name."""
+        """Returns the project's name in Keystone: `projectName`, or the order's own name."""
         return self.project_name or metadata_name
 
 

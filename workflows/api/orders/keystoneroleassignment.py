@@ -8,7 +8,7 @@ from workflows.api.plane_spec import Group
 
 
 class KeystoneRoleAssignmentSpec(Model):
-    """`spec`. It has either `user_ref` or `group`."""
+    """The order's spec. It has either `user_ref` or `group`."""
 
     control_plane_ref: ControlPlaneRef
     user_ref: NameRef | None = None

@@ -33,7 +33,7 @@ class Catalog(Model):
     registered_limits: tuple[Any, ...] = ()
 
     def effective_name(self, metadata_name: str) -> str:
-        """The service's name in Keystone: `serviceName`, or the order's own name."""
+        """Returns the service's name in Keystone: `serviceName`, or the order's own name."""
         return self.service_name or metadata_name
 
 
@@ -45,7 +45,7 @@ class AccountProject(Model):
 
 
 class AccountRotation(Schedule):
-    """`mode` is Manual or Scheduled. Only the latter reads `interval`."""
+    """`spec.account.rotation`. `mode` is Manual or Scheduled, and `interval` counts only if it is Scheduled."""
 
     mode: str = "Manual"
 
@@ -74,19 +74,20 @@ class Account(Model):
 
     @property
     def password_schedule(self) -> Schedule:
+        """The schedule of the user's password. It is off if an application credential is delivered instead."""
         return self.schedule if self.delivers_password else Schedule(interval=timedelta())
 
     def effective_user(self, metadata_name: str) -> str:
-        """The user's name in Keystone: `userName`, or the order's own name."""
+        """Returns the user's name in Keystone: `userName`, or the order's own name."""
         return self.user_name or metadata_name
 
     def effective_domain(self, plane: ControlPlane) -> str:
-        """The domain of user and project: `domainName`, or the plane's admin domain as it is now."""
+        """Returns the domain of user and project: `domainName`, or the plane's current admin domain."""
         return self.domain_name or plane.admin_domain
 
 
 class KeystoneServiceSpec(Model):
-    """`spec`. Admission requires at least one block."""
+    """The order's spec. Admission requires `catalog`, `account` or both."""
 
     control_plane_ref: ControlPlaneRef
     catalog: Catalog | None = None

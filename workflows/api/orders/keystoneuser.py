@@ -11,7 +11,7 @@ from workflows.api.secret import UserSecretSpec
 
 
 class KeystoneUserSpec(Model):
-    """`spec`. `passwordGeneration` is the lowest generation to hold."""
+    """The order's spec. Raising `passwordGeneration` above the live one requests a rotation."""
 
     control_plane_ref: ControlPlaneRef
     user_name: str = ""
@@ -20,7 +20,7 @@ class KeystoneUserSpec(Model):
     secret: UserSecretSpec | None = None
 
     def effective_name(self, metadata_name: str) -> str:
-        """The user's name in Keystone: `userName`, or the order's own name."""
+        """Returns the user's name in Keystone: `userName`, or the order's own name."""
         return self.user_name or metadata_name
 
 

@@ -14,7 +14,7 @@ REFRESH = "c5c3.io/refresh-credential"
 
 
 class MariaDBDatabaseSpec(Model):
-    """`spec`."""
+    """The order's spec."""
 
     control_plane_ref: ControlPlaneRef
     database_name: str = ""
@@ -22,7 +22,7 @@ class MariaDBDatabaseSpec(Model):
     secret: SecretSpec | None = None
 
     def effective_name(self, metadata_name: str) -> str:
-        """The schema's name: `databaseName`, or the order's name with `_` for `-`."""
+        """Returns the schema's name: `databaseName`, or the order's name with `_` for `-`."""
         return self.database_name or metadata_name.replace("-", "_")
 
     @property
@@ -32,7 +32,7 @@ class MariaDBDatabaseSpec(Model):
 
 
 class MariaDBDatabaseStatus(Model):
-    """The fields of `status` beside the conditions, each kept as last known while a later step waits."""
+    """The fields of `status` beside the conditions. Each keeps its last value while a step waits."""
 
     database_name: str = ""
     role_name: str = ""

@@ -25,7 +25,7 @@ CONNECTED_USERS = "connectedUsers"
 
 
 class RabbitMQVhostSpec(Model):
-    """`spec`. `passwordGeneration` is the lowest generation to hold."""
+    """The order's spec. Raising `passwordGeneration` above the live one requests a rotation."""
 
     control_plane_ref: ControlPlaneRef
     password_generation: Generation = 1
@@ -34,9 +34,11 @@ class RabbitMQVhostSpec(Model):
 
 
 def users_in(status: Mapping[str, Any]) -> CredentialStatus:
+    """Reads the live and the previous broker user from an order's status."""
     return CredentialStatus.model_validate({field: status.get(name) for name, field in _FIELDS.items()})
 
 
 def as_fields(users: CredentialStatus) -> dict[str, Any]:
+    """Returns the status fields for these users. It is the reverse of `users_in`."""
     values = users.model_dump(mode="json")
     return {name: values[field] for name, field in _FIELDS.items()}

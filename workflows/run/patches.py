@@ -1,0 +1,45 @@
+"""The changes of the workflows' commands since the first release, and the patch ids that keep old runs replayable.
+
+`workflow.patched(id)` gives one answer for a whole run: a run that has replayed the old behaviour once keeps it until
+it continues as new. A Ready order can stay in one run for months, and would miss the change for that long. So each id
+ends with the number of the reconciliation that asks, as in `reason-paused-3`. An old run replays its first
+reconciliations as they were, and gets the new behaviour in the first one that is not in its history.
+
+The price is that `workflow.deprecate_patch` cannot be used as Temporal documents it, because the number in a stored
+marker is not known in advance. Both branches of a patch stay for as long as stored histories of the release before it
+have to replay.
+
+A call of `patched` may add a marker to the history. Ask last in a condition, so that an order which the change does
+not concern gets no marker. Never change an id, or the place where it is asked.
+"""
+
+from __future__ import annotations
+
+from temporalio import workflow
+
+READY_KEEPS_ITS_STEPS = "ready-keeps-its-steps"
+"""A Ready order no longer continues as new after 100 events, which hid its steps in the UI."""
+READY_WHILE_RETRIED = "ready-while-retried"
+"""A Ready order stays Ready during a grace period in which its failed step is retried."""
+READY_HAS_THE_CAUSE = "ready-has-the-cause"
+"""The message of a False `Ready` quotes the first False condition."""
+REASON_PAUSED = "reason-paused"
+"""A paused order's `Ready` has the reason `Paused` instead of `NotAllReady`."""
+RESYNC_ANNOTATION = "resync-annotation"
+"""An annotation requests a resync, and the status records its value."""
+RESYNC_RUNS_THE_STEPS = "resync-runs-the-steps"
+"""A resync runs the steps of a Ready order that still waits for something."""
+RESYNC_INSPECTS = "resync-inspects"
+"""The kind's inspection follows the steps."""
+ROTATE_ANNOTATION = "rotate-annotation"
+"""An annotation requests a rotation."""
+DELETION_REPLACES_CAUSES = "deletion-replaces-causes"
+"""The False conditions of a deleted order get the reason `Deleting`."""
+
+RETRIED_TEARDOWN_WAITS = "a-reborn-teardown-waits"
+"""A teardown that follows a failed run waits for that run's steps. This id is asked once, so it has no number."""
+
+
+def patched(name: str, reconciliation: int) -> bool:
+    """True unless this reconciliation is being replayed from a history that was written before the change."""
+    return workflow.patched(f"{name}-{reconciliation}")
