@@ -14,17 +14,19 @@ import time
 from enum import Enum
 
 from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Registration, Unregistered, namespaces_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE
 from workflows.declaration.kind import Registry
+from workflows.declaration.owners import namespace_label
 from workflows.reconcile.naming import order_named
-from workflows.reconcile.order import OrderRef
+from workflows.reconcile.order import OrderRef, holder_of
 from workflows.reconcile.payloads import OrderSeen
 
 _log = logging.getLogger(__name__)
 
-_APART_SECONDS = 600.0
+_DIFFERENT_SECONDS = 600.0
 """How long two registrations count as different clusters. It expires, as an order may be deleted between two reads."""
 _SILENT_SECONDS = 60.0
 """How long a registration is skipped after its cluster failed to respond."""
@@ -33,10 +35,10 @@ _LISTED_SECONDS = 30.0
 
 
 class Match(Enum):
-    """Whether a registration reaches an order."""
+    """Whether another registration leads to the same order."""
 
-    SAME = "it does"
-    APART = "it is of another cluster, or that has no such order"
+    SAME = "it finds the order with the same uid"
+    DIFFERENT = "it finds no such order, so it is taken for another cluster"
     OUTSIDE = "it is limited to other namespaces"
     UNKNOWN = "its cluster did not answer"
 
@@ -51,52 +53,69 @@ class ClusterNames:
     def __init__(self, clusters: Clusters, registry: Registry) -> None:
         self._registry = registry
         self._clusters = clusters
-        self._listed: tuple[float, list[Registration]] = (float("-inf"), [])
-        self._apart: dict[frozenset[Registration], float] = {}
-        self._silent: dict[Registration, float] = {}
+        self._listed: list[Registration] = []
+        self._listed_at = float("-inf")
+        self._different_until: dict[frozenset[Registration], float] = {}
+        self._silent_until: dict[Registration, float] = {}
 
     async def names(self, ref: OrderRef, uid: str) -> tuple[str, ...]:
-        """The names of all registrations that reach the order, the oldest first; it is served under the first."""
+        """Returns the names of all registrations that lead to the order, oldest first. The first serves it."""
         if not ref.cluster:
             return ("",)
-        every = await self._registrations()
-        own = next((each for each in every if each.name == ref.cluster), None)
+        registrations = await self._registrations()
+        own = _named(registrations, ref.cluster)
         if own is None:
             return (ref.cluster,)
-        reached = await asyncio.gather(*(self._reach(own, each, ref, uid) for each in every))
-        return tuple(each.name for each, reach in zip(every, reached, strict=True) if reach is Match.SAME)
+        matches = await asyncio.gather(*(self._match(own, other, ref, uid) for other in registrations))
+        return tuple(other.name for other, match in zip(registrations, matches, strict=True) if match is Match.SAME)
 
     async def with_children(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> OrderRef:
-        """The order's reference with the cluster name that its children carry.
+        """Returns the order's reference, with `made_on` set to the cluster name that its children carry.
 
-        Transfers the claim to the order's current name, unless the order is paused. Raises `AnotherName` if the
+        It also transfers the claim to the order's current name, unless the order is paused. Raises `AnotherName` if the
         children may belong to another order.
         """
-        name = self._registry[ref.kind].identity.claim(ref, order, plane) if ref.cluster else ""
-        lease = await self._clusters.management.get(LEASE, order.plane_namespace, name) if name else None
-        holder = _parsed(((lease or {}).get("spec") or {}).get("holderIdentity"))
-        if lease is None or holder is None or (holder.kind, holder.key) != (ref.kind, ref.key):
-            return ref.under(ref.cluster)
+        current = ref.under(ref.cluster)
+        lease = await self._claim(ref, order, plane)
+        if lease is None:
+            return current
+        holder = holder_of(lease)
+        if holder is None or holder.kind != ref.kind or holder.key != ref.key:
+            return current  # the claim is another order's, which the steps report as a collision
+
         if holder.cluster != ref.cluster:
+            # The management cluster has no other name, so a holder there is always another order.
             if not holder.cluster or not await self._inherits_claim(holder, ref, order.uid):
-                return ref.under(ref.cluster)
+                return current
             if not order.paused:
-                meta = {key: lease["metadata"][key] for key in ("uid", "resourceVersion")}
-                body = {"metadata": meta, "spec": {"holderIdentity": ref.workflow_id}}
-                await self._clusters.management.patch(LEASE, order.plane_namespace, name, body)
+                await self._take_over(lease, order.plane_namespace, ref)
                 _log.info("took over its claim from %s", holder.workflow_id, extra={"order": ref.workflow_id})
+
+        # The claim's labels keep the name under which it, and so the children, were made.
         labelled = order_named(ref.kind, lease["metadata"].get("labels") or {})
         return ref.under((labelled or holder).cluster)
 
+    async def _claim(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> Object | None:
+        """Reads the claim of an order on a target cluster. Returns None for any other order, and without a claim."""
+        if not ref.cluster:
+            return None
+        name = self._registry[ref.kind].identity.claim(ref, order, plane)
+        return await self._clusters.management.get(LEASE, order.plane_namespace, name) if name else None
+
+    async def _take_over(self, lease: Object, namespace: str, ref: OrderRef) -> None:
+        meta = {key: lease["metadata"][key] for key in ("uid", "resourceVersion")}
+        body = {"metadata": meta, "spec": {"holderIdentity": ref.workflow_id}}
+        await self._clusters.management.patch(LEASE, namespace, lease["metadata"]["name"], body)
+
     async def linked(self, plane_namespace: str, namespace: str, cluster: str) -> set[str]:
-        """This name of a target cluster, and its earlier and later names according to a namespace's claims."""
+        """Returns this name of a target cluster, and its earlier and later names in a namespace's claims."""
         names = {cluster}
         for kind in self._registry:
             if not kind.on_targets:
                 continue
-            labels = {f"c5c3.io/{kind.name.lower()}-namespace": namespace}
+            labels = namespace_label(kind, namespace)
             for lease in (await self._clusters.management.list(LEASE, plane_namespace, labels=labels))["items"]:
-                holder = _parsed((lease.get("spec") or {}).get("holderIdentity"))
+                holder = holder_of(lease)
                 labelled = order_named(kind.name, lease["metadata"]["labels"])
                 if holder and labelled and cluster in (holder.cluster, labelled.cluster):
                     names |= {holder.cluster, labelled.cluster}
@@ -104,55 +123,53 @@ class ClusterNames:
 
     async def _inherits_claim(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
         """True if the holder's claim belongs to this order: its registration is gone, or reaches this order."""
-        every = await self._registrations()
-        other = next((each for each in every if each.name == holder.cluster), None)
-        own = next((each for each in every if each.name == ref.cluster), None)
+        registrations = await self._registrations()
+        other = _named(registrations, holder.cluster)
+        own = _named(registrations, ref.cluster)
         if other is None or own is None:
             return True
-        reach = await self._reach(own, other, ref, uid)
-        if reach is Match.UNKNOWN:
+        match = await self._match(own, other, ref, uid)
+        if match is Match.UNKNOWN:
             raise AnotherName(
                 f"{holder.workflow_id} claims what this order's status reports, and cluster {holder.cluster} does not"
                 f" answer, so nothing is written: if {ref.cluster} is the same cluster under another name, delete the"
                 f" Secret that registers {holder.cluster}."
             )
-        return reach is not Match.APART
+        return match is not Match.DIFFERENT
 
-    async def _reach(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> Match:
+    async def _match(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> Match:
         if own.name == other.name:
             return Match.SAME
-        now, pair = time.monotonic(), frozenset({own, other})
-        if now < self._apart.get(pair, 0.0):
-            return Match.APART
-        if now < self._silent.get(other, 0.0):
+        now = time.monotonic()
+        pair = frozenset({own, other})
+        if now < self._different_until.get(pair, 0.0):
+            return Match.DIFFERENT
+        if now < self._silent_until.get(other, 0.0):
             return Match.UNKNOWN
         try:
             async with asyncio.timeout(_ANSWER_SECONDS):
                 limits = namespaces_of(await self._clusters.registration(other.name))
                 if limits and ref.namespace not in limits:
                     return Match.OUTSIDE
-                found = await (await self._clusters.get(other.name)).get(
-                    self._registry[ref.kind].resource, ref.namespace, ref.name
-                )
+                cluster = await self._clusters.get(other.name)
+                order = await cluster.get(self._registry[ref.kind].resource, ref.namespace, ref.name)
         except (ClusterError, BadKubeconfig, Unregistered, TimeoutError):
-            self._silent[other] = now + _SILENT_SECONDS
+            self._silent_until[other] = now + _SILENT_SECONDS
             return Match.UNKNOWN
-        if found is not None and found["metadata"]["uid"] == uid:
+        if order is not None and order["metadata"]["uid"] == uid:
             return Match.SAME
-        self._apart = {each: until for each, until in self._apart.items() if now < until}
-        self._apart[pair] = now + _APART_SECONDS
-        return Match.APART
+        self._different_until = {
+            other_pair: until for other_pair, until in self._different_until.items() if now < until
+        }
+        self._different_until[pair] = now + _DIFFERENT_SECONDS
+        return Match.DIFFERENT
 
     async def _registrations(self) -> list[Registration]:
-        read, known = self._listed
-        if time.monotonic() - read > _LISTED_SECONDS:
-            known = await self._clusters.registrations()
-            self._listed = time.monotonic(), known
-        return known
+        if time.monotonic() - self._listed_at > _LISTED_SECONDS:
+            self._listed = await self._clusters.registrations()
+            self._listed_at = time.monotonic()
+        return self._listed
 
 
-def _parsed(holder: object) -> OrderRef | None:
-    try:
-        return OrderRef.parse(str(holder or ""))
-    except ValueError:
-        return None
+def _named(registrations: list[Registration], name: str) -> Registration | None:
+    return next((registration for registration in registrations if registration.name == name), None)

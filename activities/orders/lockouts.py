@@ -23,7 +23,7 @@ class LockoutReader:
         self._cluster_names = cluster_names
 
     async def of(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> list[Lockout]:
-        """There can be several, because a target cluster can have several names."""
+        """Returns the lockouts of the order's namespace. A target cluster can have one under each of its names."""
         if plane is None or ref.kind == CONTROL_PLANE.kind:
             return []
         if ref.cluster:
@@ -36,14 +36,14 @@ class LockoutReader:
     async def _on_target(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane) -> list[Lockout]:
         listed = await self._clusters.management.list(LEASE, plane.namespace, labels={NAMESPACE_LABEL: ref.namespace})
         parsed = filter(None, map(Lockout.of, listed["items"]))
-        lockouts = [each for each in parsed if each.cluster]
+        lockouts = [lockout for lockout in parsed if lockout.cluster]
         if not lockouts:
             return []
         # This moves the order's claim to the cluster's present name, which links that name to the children's.
         with suppress(AnotherName):  # the admission reports it, and writes nothing either
             await self._cluster_names.with_children(ref, order.model_copy(update={"paused": ""}), plane)
-        if all(each.cluster == ref.cluster for each in lockouts):
+        if all(lockout.cluster == ref.cluster for lockout in lockouts):
             return lockouts
         names = await self._cluster_names.linked(plane.namespace, ref.namespace, ref.cluster)
         names.update(await self._cluster_names.names(ref, order.uid))
-        return [each for each in lockouts if each.cluster in names]
+        return [lockout for lockout in lockouts if lockout.cluster in names]

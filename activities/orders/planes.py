@@ -1,4 +1,4 @@
-"""A plane as the steps of one tenant receive it."""
+"""Prepares a ControlPlane for the steps of one namespace's orders."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from workflows.declaration.kind import Registry
 async def plane_of_tenant(
     management: Cluster, kinds: Registry, raw: Object, namespace: str, cluster: str
 ) -> ControlPlane:
-    """The plane without the consents of other namespaces, because each step's input is stored in the history.
+    """Parses the plane without the entries about other namespaces, because the history stores each step's input.
 
-    A served plane has the login that was probed last.
+    A plane that we serve ourselves gets the login that was probed last, in place of the login in its spec.
     """
     plane = plane_for(raw, namespace, cluster)
     is_served = CONTROL_PLANE.kind in kinds.resources and kinds.serves(CONTROL_PLANE.kind, raw)

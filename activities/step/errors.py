@@ -29,7 +29,7 @@ def with_status(**fields: Any) -> Iterator[None]:
 
 
 def another_attempt(error: ClusterError) -> bool:
-    """True if the error is transient and this is not the activity's last attempt."""
+    """True if Temporal will retry the activity: the error is transient, and attempts remain."""
     info = activity.info()
     return error.transient and info.attempt < (info.retry_policy or RETRY).maximum_attempts
 
@@ -69,6 +69,7 @@ def at_boundary() -> Iterator[None]:
         delay = timedelta(seconds=error.seconds)
         raise ApplicationError(str(error), *_details(error), type=error.reason, next_retry_delay=delay) from None
     except ClusterError as error:
+        # Quick retries do not help in an outage. The workflow tries again after its pause.
         final = isinstance(error, Outage) or not error.transient
         raise ApplicationError(str(error), *_details(error), type=error.reason, non_retryable=final) from None
     except OpenBaoError as error:

@@ -58,22 +58,25 @@ def implements(declaration: _Declaration) -> Callable[[Any], Any]:
 
 
 class Functions:
-    """The functions of these modules, by the declaration that each implements."""
+    """Collects the `@implements` functions of these modules. `functions[declaration]` returns the function."""
 
     def __init__(self, *modules: ModuleType) -> None:
         self.modules = modules
-        self._bound: dict[_Declaration, Any] = {}
+        self._functions: dict[_Declaration, Any] = {}
         for module in modules:
             for function in filter(inspect.iscoroutinefunction, vars(module).values()):
                 declaration = getattr(function, _MARK, None)
-                if declaration is not None and self._bound.setdefault(declaration, function) is not function:
+                if declaration is None:
+                    continue
+                first = self._functions.setdefault(declaration, function)
+                if first is not function:  # the same function recurs in each module that imports it
                     raise ValueError(f"{module.__name__}.{function.__name__} is the second function of its declaration")
 
     def __iter__(self) -> Iterator[_Declaration]:
-        return iter(self._bound)
+        return iter(self._functions)
 
     def __contains__(self, declaration: _Declaration) -> bool:
-        return declaration in self._bound
+        return declaration in self._functions
 
     @overload
     def __getitem__(self, declaration: Step) -> StepFunction: ...
@@ -88,4 +91,4 @@ class Functions:
     @overload
     def __getitem__(self, declaration: Controller) -> ControllerFunction: ...
     def __getitem__(self, declaration: _Declaration) -> Any:
-        return self._bound[declaration]
+        return self._functions[declaration]

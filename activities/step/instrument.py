@@ -35,19 +35,19 @@ def instrument(condition: ConditionType) -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        if not _expected(error):
+        if not _is_expected(error):
             _errors.add(1, {"sub_reconciler": condition.metric, "condition_type": condition.type})
         raise
     finally:
         observe(condition.metric, time.perf_counter() - begun)
 
 
-def observe(block: str, seconds: float) -> None:
+def observe(metric: str, seconds: float) -> None:
     """Records the duration of one step."""
-    _seconds.record(seconds, {"sub_reconciler": block})
+    _seconds.record(seconds, {"sub_reconciler": metric})
 
 
-def _expected(error: Exception) -> bool:
+def _is_expected(error: Exception) -> bool:
     """True if the step merely became obsolete, or the error is marked benign."""
     benign = isinstance(error, ApplicationError) and error.category is ApplicationErrorCategory.BENIGN
     return benign or isinstance(error, Moved)

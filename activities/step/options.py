@@ -10,7 +10,7 @@ from workflows.reconcile.verdict import REFRESH_SECONDS
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """`worker.settings` describes them.
+    """The settings that steps read. `worker.settings` has their variables.
 
     backup               credentials are copied to OpenBao before they are delivered
     reference_namespace  where CobaltCore would hold its Lease

@@ -19,24 +19,23 @@ _NAME = re.compile("[a-z0-9][a-z0-9.-]*")
 
 
 async def targets(ctx: StepContext) -> dict[str, list[Object]]:
-    """The orders that this one refers to, by the `noun` of each reference."""
-    found = await side_by_side(*(_targets(ctx, reference) for reference in ctx.kind.references))
-    return {reference.noun: orders for reference, orders in zip(ctx.kind.references, found, strict=True)}
+    """Reads the orders that this order refers to, as in `{"user": [body], "project": []}`.
+
+    The keys are the `noun`s of the kind's references. A list is empty if its order does not exist.
+    """
+    references = ctx.kind.references
+    results = await side_by_side(*(_targets(ctx, reference) for reference in references))
+    return {reference.noun: orders for reference, orders in zip(references, results, strict=True)}
 
 
 async def holds(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
-    """The verdict for the first kind of order that still refers to this one."""
-    ref, order = ctx.inputs.ref, ctx.inputs.order
-    here = registry.definitions(on_target=bool(ref.cluster))
+    """Returns a False verdict if other orders still refer to this deleted order, and nothing if it may be removed."""
+    ref = ctx.inputs.ref
+    kinds_on_cluster = registry.definitions(on_target=bool(ref.cluster))
     for reference in registry.references:
-        if not reference.hold or reference.target != ctx.kind.resource or reference.source not in here:
+        if not reference.hold or reference.target != ctx.kind.resource or reference.source not in kinds_on_cluster:
             continue
-        key = dict(zip(reference.fields, reference.target_key(ref.name, order.spec), strict=True))
-        others = (each["metadata"] for each in await referring(ctx, reference.source, key))
-        names = sorted(meta["name"] for meta in others if meta["uid"] != order.uid)
-        if names and reference.only and not reference.only(ref.name, await referring(ctx, reference.target, key)):
-            continue
-        if names:
+        if names := await _holders(ctx, reference):
             message = (
                 f"Deletion waits: {reference.source.kind}s in namespace {ref.namespace} name this order as their"
                 f" {reference.noun}: {', '.join(map(repr, names))}. Delete them first. {reference.why}"
@@ -45,30 +44,49 @@ async def holds(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
     return ()
 
 
+async def _holders(ctx: StepContext, reference: Reference) -> list[str]:
+    """Returns the sorted names of the orders that hold this order's deletion through this reference."""
+    name = ctx.inputs.ref.name
+    order = ctx.inputs.order
+    key = dict(zip(reference.fields, reference.target_key(name, order.spec), strict=True))
+    sources = await referring(ctx, reference.source, key)
+    names = sorted(source["metadata"]["name"] for source in sources if source["metadata"]["uid"] != order.uid)
+    if not names or reference.only is None:
+        return names
+    # Another target with the same values may serve the sources as well.
+    is_needed = reference.only(name, await referring(ctx, reference.target, key))
+    return names if is_needed else []
+
+
 async def referring(ctx: StepContext, kind: Kind, names: Mapping[str, str]) -> list[Object]:
-    """The orders beside this one whose references have these names. A cluster that does not serve the kind has none."""
-    namespace, fields = ctx.inputs.ref.namespace, {f"spec.{field}.name": name for field, name in names.items()}
+    """Lists the orders of a kind in this order's namespace whose references match, as in `{"userRef": "nova"}`."""
+    namespace = ctx.inputs.ref.namespace
+    fields = {f"spec.{field}.name": name for field, name in names.items()}
     with suppress(NotServed), error_context(f'listing {kind.kind}s in "{namespace}"'):
         try:
-            found = await ctx.home.list(kind, namespace, fields=fields)
+            listed = await ctx.home.list(kind, namespace, fields=fields)
         except ClusterError as error:
             if error.status != 400:  # Kubernetes before 1.31, or a definition without selectable fields
                 raise
-            found = await ctx.home.list(kind, namespace)
+            listed = await ctx.home.list(kind, namespace)
         return [
-            each
-            for each in found["items"]
-            if all(name_at(each.get("spec") or {}, field) == name for field, name in names.items())
+            order
+            for order in listed["items"]
+            if all(name_at(order.get("spec") or {}, field) == name for field, name in names.items())
         ]
     return []
 
 
 async def _targets(ctx: StepContext, reference: Reference) -> list[Object]:
-    kind, namespace, key = reference.target, ctx.inputs.ref.namespace, reference.source_key(ctx.inputs.order.spec)
+    kind = reference.target
+    namespace = ctx.inputs.ref.namespace
+    key = reference.source_key(ctx.inputs.order.spec)
     if reference.target_fields:
         return await referring(ctx, kind, dict(zip(reference.target_fields, key, strict=True)))
     with suppress(NotServed), error_context(f"reading referenced {kind.kind} {namespace}/{key[0]}"):
         # A reference is free text, and must not change the request's path.
-        if _NAME.fullmatch(key[0]) and (found := await ctx.home.get(kind, namespace, key[0])):
-            return [found]
+        if not _NAME.fullmatch(key[0]):
+            return []
+        if target := await ctx.home.get(kind, namespace, key[0]):
+            return [target]
     return []

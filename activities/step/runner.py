@@ -66,13 +66,15 @@ class StepRunner:
 
     async def check(self, inputs: StepInput) -> CheckResult:
         """Checks an order without writing."""
-        ctx, due = await self._context(inputs), False
+        ctx = await self._context(inputs)
+        due = False
 
         async def execute(step: Step, inputs: StepInput) -> Outcome:
             nonlocal due
             screen = Screen(ctx.kind.inspection, ctx.marks)
             decision = await self.functions[step](replace(ctx, inputs=inputs, screen=screen))
-            due = due or bool(decision.writes)
+            if decision.writes:
+                due = True
             return screen.outcome(decision)
 
         outcome = await run_steps(ctx.kind, inputs, execute)
@@ -83,6 +85,7 @@ class StepRunner:
         return await removal.remove(await self._context(inputs), self.registry, self.functions)
 
     async def request_rotation(self, ctx: StepContext, inputs: StepInput, generation: int) -> None:
+        """Requests a rotation of the order in `inputs`, under the write guard of another order's step."""
         kind = self.registry[inputs.ref.kind]
         if kind.rotation is None:
             raise ValueError(f"{kind.name} declares no rotation")
@@ -143,18 +146,19 @@ class StepRunner:
         )
 
     async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:
-        """The context with a write guard, unless the order is paused. The deadline counts from this call.
-
-        The guard reads the plane again before the first write. The first attempt of a removal skips that read, because
-        `examine` has just made it.
-        """
+        """Returns the context with a write guard, unless the order is paused. The deadline counts from this call."""
         begun = time.monotonic()
         slots.writing(removal=deleting)
         ctx = await self._context(inputs)
         if inputs.order.paused:
             return ctx
-        rereads = inputs.plane is not None and not (deleting and activity.info().attempt == 1)
-        key = inputs.order.plane_key
+        # The guard reads the plane again before the first write, unless `examine` has only just read it.
+        just_examined = deleting and activity.info().attempt == 1
+        rereads_plane = inputs.plane is not None and not just_examined
+        plane_key = inputs.order.plane_key
+        consent = None
+        if rereads_plane and not deleting:  # a removal needs no consent
+            consent = partial(ctx.kind.consent, inputs.ref, plane_key)
         guard = WriteGuard(
             ctx.home,
             ctx.kind.resource,
@@ -165,8 +169,8 @@ class StepRunner:
             generation=inputs.order.generation,
             begun=begun,
             planes=ctx.management,
-            plane=key if rereads else "",
-            consent=partial(ctx.kind.consent, inputs.ref, key) if rereads and not deleting else None,
+            plane=plane_key if rereads_plane else "",
+            consent=consent,
             restoring=inputs.order.restoring,
         )
         return replace(ctx, guard=guard)

@@ -1,4 +1,4 @@
-"""Stands between a step and the objects of its kind's inspection (`workflows.declaration.inspection`)."""
+"""Hides the probes of a kind's inspection from its steps, which would delete them as undeclared children."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Screen:
     needs_inspection: bool = False
 
     def admit(self, child: Child) -> bool:
-        """Notes the child, and returns False if the step is not to receive it."""
+        """Returns False if the child is to be hidden from the step. Sets `needs_inspection` at a probe or a finding."""
         if self.inspection is None or not self.marks.own(child.metadata):
             return True
         inspector = self.inspection.inspector
@@ -29,4 +29,5 @@ class Screen:
         return not inspector.is_probe(child)
 
     def outcome(self, decision: Decision) -> Outcome:
+        """Returns the decision's outcome, with `needs_inspection` set."""
         return decision.outcome.model_copy(update={"needs_inspection": self.needs_inspection})

@@ -60,7 +60,7 @@ class Window(CustomSlotSupplier, Interceptor):
 
     @property
     def size(self) -> int:
-        """At least two, because the steps of one order run side by side."""
+        """How many steps may write at once. It is at least two, because an order's steps run side by side."""
         return min(self.slots, max(2, self.slots // 4))
 
     def intercept_activity(self, next: ActivityInboundInterceptor) -> ActivityInboundInterceptor:
@@ -92,19 +92,20 @@ class Window(CustomSlotSupplier, Interceptor):
             return self._reserve()
 
     def try_reserve_slot(self, ctx: SlotReserveContext) -> SlotPermit | None:
-        """A slot for an eager activity, even if the window is full."""
+        """Reserves a slot for an eager activity, even if the window is full. Returns None without a free slot."""
         return self._reserve() if len(self._reserved) < self.slots else None
 
     def mark_slot_used(self, ctx: SlotMarkUsedContext) -> None:
-        """`running` records the use."""
+        """Does nothing, because `running` records the use."""
 
     def release_slot(self, ctx: SlotReleaseContext) -> None:
-        """The SDK calls this on its own threads, possibly after the event loop has closed."""
+        """Frees the slot. The SDK calls this on its own threads, possibly after the event loop has closed."""
         with suppress(RuntimeError):
             self._loop.call_soon_threadsafe(self._release, ctx.permit)
 
     def _reserve(self) -> SlotPermit:
-        self._reserved.add(permit := SlotPermit())
+        permit = SlotPermit()
+        self._reserved.add(permit)
         return permit
 
     def _release(self, permit: SlotPermit) -> None:
@@ -112,8 +113,9 @@ class Window(CustomSlotSupplier, Interceptor):
         self._changed.set()
 
     def _has_room(self) -> bool:
-        """The slot of an open poll counts, because the poll may return a step that writes."""
-        load = len(self._reserved) - len(self._running) + sum(each.load for each in self._running)
+        # A slot that is reserved for a request to Temporal counts, because it may get a step that writes.
+        awaiting_task = len(self._reserved) - len(self._running)
+        load = awaiting_task + sum(running.load for running in self._running)
         return len(self._reserved) < self.slots and load < self.size
 
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from activities.orders.shared import _seen
+from activities.orders.parsing import parse_order
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.payloads import OrderSeen
 
 
 def seen(**metadata: dict[str, str]) -> OrderSeen:
-    return _seen({"metadata": {"uid": "u", "resourceVersion": "1", **metadata}}, "finalizer", 600)
+    return parse_order({"metadata": {"uid": "u", "resourceVersion": "1", **metadata}}, "finalizer", 600)
 
 
 def test_the_largest_annotations_are_not_inherited() -> None:

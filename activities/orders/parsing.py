@@ -1,0 +1,78 @@
+"""Turns an order of the API server into the `OrderSeen` that workflows receive, and decides whether it is paused."""
+
+from __future__ import annotations
+
+from activities.clients.kube.cluster import Object
+from workflows.api.controlplane import PAUSED, without_consents
+from workflows.api.kinds import CONTROL_PLANE
+from workflows.api.lockout import Lockout, Phase, version_of
+from workflows.api.orders.mariadbdatabase import REFRESH
+from workflows.api.requests import RESYNC_REQUESTED, ROTATE, ROTATE_NOW
+from workflows.declaration.kind import OrderKind
+from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.observed import fingerprint
+from workflows.reconcile.order import plane_of
+from workflows.reconcile.payloads import Admitted, OrderSeen
+
+_LONGEST_REQUEST = 256
+"""A longer value of an annotation is replaced by its digest, because it is part of every step's input."""
+
+
+def parse_order(raw: Object, finalizer: str, check_every: float) -> OrderSeen:
+    meta = raw["metadata"]
+    spec = raw.get("spec") or {}
+    if raw.get("kind") == CONTROL_PLANE.kind:
+        spec = without_consents(spec)  # each step's input is stored in the history
+    paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
+    return OrderSeen(
+        uid=meta["uid"],
+        generation=meta.get("generation") or 0,
+        resource_version=meta["resourceVersion"],
+        plane_key="/".join(plane_of(raw)),
+        finalized=finalizer in (meta.get("finalizers") or []),
+        paused=f"The annotation {PAUSED} on this order stops every write for it." if paused else "",
+        deleted=meta.get("deletionTimestamp"),
+        inherited=Inherited.of(meta),
+        refresh=_annotation(raw, REFRESH),
+        resync=_annotation(raw, RESYNC_REQUESTED),
+        check_every=check_every,
+        spec=spec,
+        status=raw.get("status") or {},
+    )
+
+
+def _annotation(raw: Object, annotation: str) -> str:
+    value: str = (raw["metadata"].get("annotations") or {}).get(annotation, "")
+    return value if len(value) <= _LONGEST_REQUEST else fingerprint(value.encode())
+
+
+def with_rotation(order: OrderSeen, kind: OrderKind, raw: Object) -> OrderSeen:
+    """Adds the rotation that an annotation requests. It is ignored unless it names the live credential."""
+    rotate = _annotation(raw, ROTATE)
+    rotate_now = _annotation(raw, ROTATE_NOW)
+    if kind.credential is None or not (rotate or rotate_now):
+        return order
+    live = kind.credential(order.spec, order.status)
+    name = live.name(order.uid)
+    if not live.generation or name not in (rotate, rotate_now):
+        return order
+    return order.model_copy(update={"replaces": name, "revokes": name == rotate_now})
+
+
+def with_lifted_pause(admitted: Admitted, lockouts: list[Lockout]) -> Admitted:
+    """Ignores an order's pause while a lockout is undone, because the lockout has ignored the pause too.
+
+    This applies only to a spec that was fully provisioned before, because the pause may be holding back an edit.
+    """
+    version = version_of(admitted.order.uid, admitted.order.generation)
+    if not any(lockout.phase is Phase.RESTORING and version in lockout.intact for lockout in lockouts):
+        return admitted
+    return admitted.model_copy(update={"order": admitted.order.model_copy(update={"paused": "", "restoring": True})})
+
+
+def with_plane_pause(admitted: Admitted) -> Admitted:
+    """Marks the order as paused if its plane is."""
+    if admitted.plane is None or not admitted.plane.paused or admitted.order.paused:
+        return admitted
+    paused = f"The annotation {PAUSED} on ControlPlane {admitted.plane.key} stops every write for this order."
+    return admitted.model_copy(update={"order": admitted.order.model_copy(update={"paused": paused})})
