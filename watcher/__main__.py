@@ -19,10 +19,8 @@ def main(
     settings = start.configure(WatcherSettings, argv, prog, "Watches the clusters and signals the orders' workflows.")
     with start.importing():
         from watcher.program import run
-        from workflows.api.kinds import CREDENTIAL_ROTATION
-        from workflows.registry import REGISTRY, with_planes
-    served = with_planes(settings.plane_namespaces) if settings.plane_namespaces else REGISTRY
-    served = served if settings.serves_rotations else served.leaving(CREDENTIAL_ROTATION)
+        from workflows.registry import served_kinds
+    served = served_kinds(settings.plane_namespaces or None, rotations=settings.serves_rotations)
     start.leave(run(settings, registry or served))
 
 

@@ -1,7 +1,8 @@
-"""Defines a relevant change for each kind of object: the fields that decisions read, reduced to a digest.
+"""Defines which changes of an object signal its orders.
 
-An event that leaves the digest unchanged is ignored. No digest includes an order's status or finalizers, so our own
-writes to an order do not trigger another reconciliation.
+For each kind of object, a function returns the *facts*: the fields that decisions read. The watcher keeps a digest of
+them, and ignores an event that leaves it unchanged. The facts of an order omit its status and finalizers, so our own
+writes to an order do not cause another reconciliation.
 """
 
 from __future__ import annotations
@@ -23,223 +24,233 @@ JOINS = ("roleID", "userID", "projectID", "serviceID")
 _STOPPED = (korc.INVALID_CONFIGURATION, korc.UNRECOVERABLE)
 
 
-def conditions_of(found: Object) -> list[dict[str, Any]]:
-    conditions = _part(found, "status").get("conditions")
+def conditions_of(body: Object) -> list[dict[str, Any]]:
+    """Returns the object's conditions. Malformed ones are left out, because the input is not trusted."""
+    conditions = _part(body, "status").get("conditions")
     if not isinstance(conditions, list):
         return []
-    # A plane's default condition is the API server's, and no report.
-    return [each for each in conditions if isinstance(each, dict) and each.get("reason") != NOT_REPORTED]
+    # The API server gives a new plane a default condition, which no controller has written.
+    return [
+        condition for condition in conditions if isinstance(condition, dict) and condition.get("reason") != NOT_REPORTED
+    ]
 
 
 def digest(facts: object) -> bytes:
-    """A 16-byte hash of the facts, which the watcher stores instead of the object."""
+    """Returns a 16-byte hash of the facts, which the watcher stores instead of the object."""
     return hashlib.blake2b(json.dumps(facts, sort_keys=True, default=str).encode(), digest_size=16).digest()
 
 
-def order(found: Object) -> object:
-    """Orders: the fields that users write, without status and finalizers."""
-    meta = _meta(found)
-    return [_life(meta), meta.get("generation"), meta.get("labels") or {}, meta.get("annotations") or {}]
+def order(body: Object) -> object:
+    """Returns the facts of an order: the fields that users write, without status and finalizers."""
+    meta = _meta(body)
+    return [_uid_and_deletion(meta), meta.get("generation"), meta.get("labels") or {}, meta.get("annotations") or {}]
 
 
-def ours(found: Object) -> tuple[bool, bool]:
-    """Whether the order has our finalizer, and whether it has conditions.
+def our_marks(body: Object) -> tuple[bool, bool]:
+    """Returns whether the order has our finalizer, and whether it has conditions.
 
     Losing either is a change. `kubectl replace` removes the finalizer, and a deletion would then orphan the children.
     """
-    finalizers = _meta(found).get("finalizers") or []
-    return any(str(each).startswith("c5c3.io/") for each in finalizers), bool(conditions_of(found))
+    finalizers = _meta(body).get("finalizers") or []
+    return any(str(finalizer).startswith("c5c3.io/") for finalizer in finalizers), bool(conditions_of(body))
 
 
-def plane(found: Object) -> object:
-    """Planes: spec, pause, deletion, login and flips of conditions. `watcher.index.planes` selects the orders."""
-    meta = _meta(found)
-    states = [[c.get("type"), c.get("status")] for c in conditions_of(found)]
+def plane(body: Object) -> object:
+    """Returns the facts of a plane: its spec's generation, pause, deletion, login, and each condition's status."""
+    meta = _meta(body)
+    states = [[condition.get("type"), condition.get("status")] for condition in conditions_of(body)]
     paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
-    return [_life(meta), meta.get("generation"), paused, sorted(map(str, states)), probed_login(found)]
+    return [_uid_and_deletion(meta), meta.get("generation"), paused, sorted(map(str, states)), probed_login(body)]
 
 
-def probed_login(found: Object) -> str:
-    """Changes when a served plane has recorded another login, because its True condition names that login."""
-    if _part(found, "spec", "services", "keystone").get("mode") != "External":
+def probed_login(body: Object) -> str:
+    """Returns the message of an External plane's True `AdminCredentialReady`, which names its login, or ""."""
+    if _part(body, "spec", "services", "keystone").get("mode") != "External":
         return ""
-    for condition in conditions_of(found):
+    for condition in conditions_of(body):
         if condition.get("type") == ADMIN_CREDENTIAL_READY and condition.get("status") == "True":
             return str(condition.get("message"))
     return ""
 
 
-def declared(found: Object) -> object:
-    """Secret stores: spec and deletion."""
-    meta = _meta(found)
-    return [_life(meta), meta.get("generation")]
+def spec_only(body: Object) -> object:
+    """Returns the facts of an object of which only spec and deletion matter, such as a secret store."""
+    meta = _meta(body)
+    return [_uid_and_deletion(meta), meta.get("generation")]
 
 
-def child(found: Object) -> object:
-    """K-ORC children: identity, ownership, spec, and status without timestamps."""
-    meta = _meta(found)
+def child(body: Object) -> object:
+    """Returns the facts of a K-ORC child: uid, labels, owners, generation, ids, and conditions without timestamps."""
+    meta = _meta(body)
     conditions = [
-        [c.get(field) for field in ("type", "status", "reason", "message", "observedGeneration")]
-        for c in conditions_of(found)
+        [condition.get(field) for field in ("type", "status", "reason", "message", "observedGeneration")]
+        for condition in conditions_of(body)
     ]
     # K-ORC writes the id just before the conditions. Both writes count as one change.
-    known = ids(found) if conditions else ()
+    known_ids = ids(body) if conditions else ()
     owners = meta.get("ownerReferences") or []
-    return [_life(meta), meta.get("generation"), meta.get("labels") or {}, owners, known, conditions]
+    return [_uid_and_deletion(meta), meta.get("generation"), meta.get("labels") or {}, owners, known_ids, conditions]
 
 
-def ids(found: Object) -> tuple[str, ...]:
-    """The child's Keystone id, followed by the ids in `JOINS`. An id that is not reported is empty."""
-    reported, joins = _part(found, "status"), _part(found, "status", "resource")
-    return tuple(str(each or "") for each in (reported.get("id"), *(joins.get(field) for field in JOINS)))
+def ids(body: Object) -> tuple[str, ...]:
+    """Returns the child's Keystone id, followed by the ids in `JOINS`. An id that is not reported is ""."""
+    reported = _part(body, "status")
+    joins = _part(body, "status", "resource")
+    return tuple(str(id_ or "") for id_ in (reported.get("id"), *(joins.get(field) for field in JOINS)))
 
 
-def unnamed(found: Object) -> bool:
+def unnamed(body: Object) -> bool:
     """True for a K-ORC child that has yet to get its real name. The write that names it is part of its creation."""
-    spec = found.get("spec")
-    resource = spec.get("resource") if isinstance(spec, dict) else None
-    return (
-        isinstance(resource, dict)
-        and str(resource.get("name", INTERIM)).startswith(INTERIM)
-        and KEYSTONE_ID not in (_meta(found).get("annotations") or {})
-    )
+    resource = _part(body, "spec").get("resource")
+    if not isinstance(resource, dict) or KEYSTONE_ID in (_meta(body).get("annotations") or {}):
+        return False
+    return "name" not in resource or str(resource["name"]).startswith(INTERIM)
 
 
-def user(found: Object) -> object:
-    """K-ORC Users: the fields of `child`, the applied password, and whether a rotation is requested."""
-    applied = _part(found, "status", "resource").get("appliedPasswordRef")
-    mark = (_meta(found).get("annotations") or {}).get(GENERATION)
-    return [child(found), applied, mark and "stamped"]
+def user(body: Object) -> object:
+    """Returns the facts of a K-ORC User: those of `child`, the applied password, and a request for a rotation."""
+    applied = _part(body, "status", "resource").get("appliedPasswordRef")
+    mark = (_meta(body).get("annotations") or {}).get(GENERATION)
+    # An empty mark requests a rotation. The number in any other is our own write, and is no change.
+    return [child(body), applied, "stamped" if mark else mark]
 
 
-def delivery(found: Object) -> object:
-    """PushSecrets and ExternalSecrets: identity, `written`, and the last sync's result without its time."""
-    ready = [[c.get(field) for field in ("status", "reason", "message")] for c in conditions_of(found) if _ready(c)]
-    synced = _part(found, "status").get("syncedResourceVersion")
-    return [_life(_meta(found)), written(found), ready, synced]
+def delivery(body: Object) -> object:
+    """Returns the facts of a PushSecret or ExternalSecret: what its author wrote, and the last sync's result."""
+    synced = _part(body, "status").get("syncedResourceVersion")
+    return [_uid_and_deletion(_meta(body)), written(body), _ready_facts(body), synced]
 
 
-def served(found: Object) -> object:
-    """Databases and generators: identity, `written`, and the Ready condition."""
-    ready = [[c.get(field) for field in ("status", "reason", "message")] for c in conditions_of(found) if _ready(c)]
-    return [_life(_meta(found)), written(found), ready]
+def ready_child(body: Object) -> object:
+    """Returns the facts of a child such as a Database: what its author wrote, and its condition `Ready`."""
+    return [_uid_and_deletion(_meta(body)), written(body), _ready_facts(body)]
 
 
-def followed(found: Object) -> object:
-    """A server that a plane names: identity, `written`, and its whole status."""
-    return [_life(_meta(found)), written(found), found.get("status")]
+def followed(body: Object) -> object:
+    """Returns the facts of a server that a plane names, such as a MariaDB: what its author wrote, and its status."""
+    return [_uid_and_deletion(_meta(body)), written(body), body.get("status")]
 
 
-def secret(found: Object) -> object:
-    """Secrets: every write counts, because only their metadata is watched."""
-    meta = _meta(found)
-    return [_life(meta), meta.get("resourceVersion")]
+def secret(body: Object) -> object:
+    """Returns the facts of a Secret. Every write counts, because only its metadata is watched."""
+    meta = _meta(body)
+    return [_uid_and_deletion(meta), meta.get("resourceVersion")]
 
 
-def written(found: Object) -> object:
-    """The fields that an object's author writes. For an object without a generation, every write counts.
-
-    The interval is normalized, because External Secrets respells it when it adds its finalizer.
-    """
-    meta, spec = _meta(found), found.get("spec")
+def written(body: Object) -> object:
+    """Returns the fields that an object's author writes. For an object without a generation, every write counts."""
+    meta = _meta(body)
+    spec = _part(body, "spec")
     desired = meta.get("generation") or meta.get("resourceVersion")
-    if isinstance(spec, dict) and (every := seconds(spec.get("refreshInterval"))) is not None:
-        desired = {**spec, "refreshInterval": every}
+    # External Secrets writes the interval back in another notation when it adds its finalizer.
+    interval = seconds(spec.get("refreshInterval"))
+    if interval is not None:
+        desired = {**spec, "refreshInterval": interval}
     marks = [meta.get(field) for field in ("labels", "annotations", "ownerReferences")]
     return [meta.get("uid"), desired, marks]
 
 
-def registration(found: Object) -> object:
-    """Registration Secrets: every write counts, because only their metadata is watched."""
-    meta = _meta(found)
+def registration(body: Object) -> object:
+    """Returns the facts of a target cluster's Secret. Every write counts, because only its metadata is watched."""
+    meta = _meta(body)
     return [meta.get("uid"), meta.get("resourceVersion")]
 
 
-def without_status(found: Object) -> bool:
+def without_status(body: Object) -> bool:
     """True if the child's controller has not reported yet, so the creating step has already seen this state."""
-    return not conditions_of(found) and not _meta(found).get("deletionTimestamp")
+    return not conditions_of(body) and not _meta(body).get("deletionTimestamp")
 
 
-def not_deleted(found: Object) -> bool:
-    return not _meta(found).get("deletionTimestamp")
+def not_deleted(body: Object) -> bool:
+    return not _meta(body).get("deletionTimestamp")
 
 
-def healthy(found: Object) -> bool:
-    """True if a K-ORC child is available at its current generation and is not being deleted.
-
-    A probe always counts as healthy, because it matters only while the managed child is missing or failing.
-    """
-    meta, spec = _meta(found), found.get("spec")
-    unmanaged = isinstance(spec, dict) and spec.get("managementPolicy") == "unmanaged"
-    if unmanaged and str(meta.get("name")).endswith("-probe"):
-        return True
-    generation = meta.get("generation")
-    # Available stays True after Keystone has refused an update.
-    unfinished = any(
-        c.get("type") == "Progressing" and (c.get("status") != "False" or c.get("reason") in _STOPPED)
-        for c in conditions_of(found)
-    )
-    return (
-        not_deleted(found)
-        and not unfinished
-        and any(
-            c.get("type") == "Available" and c.get("status") == "True" and c.get("observedGeneration") == generation
-            for c in conditions_of(found)
-        )
-    )
-
-
-def delivered(found: Object) -> bool:
-    """True if a PushSecret, ExternalSecret or Database is Ready and is not being deleted."""
-    return not_deleted(found) and any(_ready(c) and c.get("status") == "True" for c in conditions_of(found))
-
-
-def converged(found: Object) -> bool:
-    """Whether an order was Ready at the generation it has now, and is not being deleted."""
-    meta = _meta(found)
-    if meta.get("deletionTimestamp"):
+def healthy(body: Object) -> bool:
+    """True if a K-ORC child is available at its current generation and is not being deleted."""
+    meta = _meta(body)
+    is_unmanaged = _part(body, "spec").get("managementPolicy") == "unmanaged"
+    if is_unmanaged and str(meta.get("name")).endswith("-probe"):
+        return True  # a probe matters only while the managed child is missing or failing
+    conditions = conditions_of(body)
+    # Available stays True after Keystone has refused an update, so Progressing is checked too.
+    if not not_deleted(body) or any(map(_is_unfinished, conditions)):
         return False
-    return any(
-        _ready(c)
-        and c.get("status") == "True"
-        and c.get("observedGeneration") == meta.get("generation")
-        for c in conditions_of(found)
-    )  # fmt: skip
+    return any(_is_true_at(condition, "Available", meta.get("generation")) for condition in conditions)
 
 
-def unreported(found: Object) -> bool:
+def delivered(body: Object) -> bool:
+    """True if a PushSecret, ExternalSecret or Database is Ready and is not being deleted."""
+    return not_deleted(body) and any(
+        _is_ready_type(condition) and condition.get("status") == "True" for condition in conditions_of(body)
+    )
+
+
+def converged(body: Object) -> bool:
+    """True if an order is Ready at its current generation, and is not being deleted."""
+    if not not_deleted(body):
+        return False
+    generation = _meta(body).get("generation")
+    return any(_is_true_at(condition, "Ready", generation) for condition in conditions_of(body))
+
+
+def unreported(body: Object) -> bool:
     """True if the order has no Ready condition for its current generation. A deletion raises the generation too."""
-    generation = _meta(found).get("generation")
-    return not any(_ready(c) and c.get("observedGeneration") == generation for c in conditions_of(found))
+    generation = _meta(body).get("generation")
+    return not any(
+        _is_ready_type(condition) and condition.get("observedGeneration") == generation
+        for condition in conditions_of(body)
+    )
 
 
-def unmet(found: Object) -> frozenset[str]:
-    """The reasons for which an order waits. The conditions of a terminating order are outdated."""
-    conditions = conditions_of(found) if not_deleted(found) else ()
-    return frozenset(str(c.get("reason")) for c in conditions if c.get("status") == "False" and not _ready(c))
+def unmet_reasons(body: Object) -> frozenset[str]:
+    """Returns the reasons of an order's False sub-conditions. A deleted order has none, as they are outdated."""
+    conditions = conditions_of(body) if not_deleted(body) else ()
+    return frozenset(
+        str(condition.get("reason"))
+        for condition in conditions
+        if condition.get("status") == "False" and not _is_ready_type(condition)
+    )
 
 
-def version(found: Object) -> int:
-    """The resource version as a number, or zero. It is good only for guessing which object was written last."""
-    text = str(_meta(found).get("resourceVersion"))
+def version(body: Object) -> int:
+    """Returns the resource version as a number, or zero. It only serves to guess which object was written last."""
+    text = str(_meta(body).get("resourceVersion"))
     return int(text) if text.isdecimal() else 0
 
 
-def _ready(condition: dict[str, Any]) -> bool:
+def _is_ready_type(condition: dict[str, Any]) -> bool:
     return condition.get("type") == "Ready"
 
 
-def _life(meta: dict[str, Any]) -> object:
+def _ready_facts(body: Object) -> object:
+    ready = filter(_is_ready_type, conditions_of(body))
+    return [[condition.get(field) for field in ("status", "reason", "message")] for condition in ready]
+
+
+def _is_true_at(condition: dict[str, Any], type_: str, generation: object) -> bool:
+    if condition.get("type") != type_ or condition.get("status") != "True":
+        return False
+    return condition.get("observedGeneration") == generation
+
+
+def _is_unfinished(condition: dict[str, Any]) -> bool:
+    """True for K-ORC's `Progressing` while it is still working, or has given up."""
+    if condition.get("type") != "Progressing":
+        return False
+    return condition.get("status") != "False" or condition.get("reason") in _STOPPED
+
+
+def _uid_and_deletion(meta: dict[str, Any]) -> object:
     return [meta.get("uid"), bool(meta.get("deletionTimestamp"))]
 
 
-def _meta(found: Object) -> dict[str, Any]:
-    return _part(found, "metadata")
+def _meta(body: Object) -> dict[str, Any]:
+    return _part(body, "metadata")
 
 
-def _part(found: Object, *path: str) -> dict[str, Any]:
-    """The mapping at this path. Empty if it is missing or has another type, because the input is not trusted."""
-    part: Any = found
+def _part(body: Object, *path: str) -> dict[str, Any]:
+    """Returns the mapping at this path, or {} if it is missing or has another type. The input is not trusted."""
+    part: Any = body
     for field in path:
         part = part.get(field) if isinstance(part, dict) else None
     return part if isinstance(part, dict) else {}

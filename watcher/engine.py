@@ -50,9 +50,10 @@ _log = logging.getLogger(__name__)
 
 
 class Engine:
-    """Runs until it is cancelled. `stale` and `snapshot` report its state.
+    """Watches all clusters and signals orders until it is cancelled.
 
-    `namespace` and `release` are those of its `Checkpoint`.
+    namespace  where the `Checkpoint` is stored; empty for none
+    release    identifies the product's version and settings in the checkpoint
     """
 
     def __init__(
@@ -112,14 +113,16 @@ class Engine:
         """Describes each stream that counts for readiness and has received nothing for `seconds`, or nothing yet."""
         if not self.streams:
             return ["no stream has begun"]
-        return [
-            f"{stream}: nothing received for {stream.age:.0f} s" + (f" ({stream.trouble})" if stream.trouble else "")
-            for stream in self.streams
-            if stream.counts and (stream.served is None or stream.age > seconds)
-        ]
+        descriptions = []
+        for stream in self.streams:
+            is_stale = stream.served is None or stream.age > seconds
+            if stream.affects_readiness and is_stale:
+                cause = f" ({stream.trouble})" if stream.trouble else ""
+                descriptions.append(f"{stream}: nothing received for {stream.age:.0f} s{cause}")
+        return descriptions
 
     def snapshot(self) -> GaugeValues:
-        """`status`, and the counts that go through all orders and children."""
+        """Returns the values of all gauges. It is slower than `status`, because it counts all orders and children."""
         statistics = self.index.statistics
         return replace(
             self.status(),
@@ -132,7 +135,7 @@ class Engine:
         )
 
     def status(self) -> GaugeValues:
-        """Streams, clusters and work queue. It is cheap enough for every readiness probe."""
+        """Returns the state of streams, clusters and work queue. It is cheap enough for every readiness probe."""
         ages: dict[tuple[str, str], float] = {}
         for stream in self.streams:
             key = (stream.cluster.name, stream.kind.kind)
@@ -150,49 +153,47 @@ class Engine:
 
     def _orphans(self) -> dict[str, int]:
         """Counts orphaned children by kind. A child is not counted until its order's kind has been listed."""
-        listed = {(each.cluster.name, each.kind.kind, each.namespace) for each in self.streams if each.served}
+        listed = {(stream.cluster.name, stream.kind.kind, stream.namespace) for stream in self.streams if stream.served}
 
-        def known(ref: OrderRef) -> bool:
+        def is_listed(ref: OrderRef) -> bool:
             return not listed.isdisjoint((ref.cluster, ref.kind, where) for where in (None, ref.namespace))
 
         counts = Counter({source.kind.kind: 0 for source in self._sources if source.is_child})
         children = {source.kind for source in self._sources if source.is_child}
         for stream in self.streams:
             if stream.kind in children and isinstance(stream.listener, EventHandler):
-                counts[stream.kind.kind] += stream.listener.orphans(known)
+                counts[stream.kind.kind] += stream.listener.orphans(is_listed)
         return dict(counts)
 
     def _streams(
         self, cluster: Cluster, namespaces: Sequence[str | None] | None, placed: Sequence[str | None] | None
     ) -> list[Stream]:
-        """One stream per kind, and per namespace if the target cluster's registration names namespaces.
-
-        Children other than Secrets exist only in the `placed` namespaces.
-        """
-        made = [
-            self._stream(source, cluster, namespace)
-            for source in self._sources
-            if not cluster.name or source.on_targets
-            for namespace in (placed if source.is_child and source.kind != SECRET else namespaces) or (None,)
-        ]
-        self.streams += made
+        """Adds a cluster's streams: one for each kind, and for each namespace if its registration lists namespaces."""
+        streams = []
+        for source in self._sources:
+            if cluster.name and not source.on_targets:
+                continue
+            # Children other than Secrets exist only where a plane has placed its Keystone.
+            limits = placed if source.is_child and source.kind != SECRET else namespaces
+            streams += [self._stream(source, cluster, namespace) for namespace in limits or (None,)]
+        self.streams += streams
         self._start.begin(cluster.name)
-        return made
+        return streams
 
     def _stream(self, source: EventSource, cluster: Cluster, namespace: str | None) -> Stream:
-        def cold(unconverged: Sequence[OrderRef]) -> None:
+        def on_first_list(unconverged: Sequence[OrderRef]) -> None:
             self._start.listed(cluster.name, unconverged)
             if self._start.is_over(cluster.name):  # the kind was not served at the start
                 self._recovery.search_soon()
             self._recovery.listed(source.kind.kind, cluster.name, namespace)
 
-        def recovered() -> None:
+        def on_recovery() -> None:
             """Ends the back-off of the orders that failed while the cluster was down."""
             if source.is_order:
                 orders = (ref for ref in self.index.of_kind(source.kind.kind) if namespace in (None, ref.namespace))
                 here = {ref for ref in orders if cluster.name in ("", ref.cluster)}
                 here.update(self.index.with_keystone_on(cluster.name))
-                self.queue.cold((), [ref for ref in here if ref.kind == source.kind.kind])
+                self.queue.add_to_backlog((), [ref for ref in here if ref.kind == source.kind.kind])
 
         def enqueue(
             orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, origin: Hashable | None = None
@@ -204,21 +205,23 @@ class Engine:
             if source.is_child:
                 self._lockouts.children_changed(affected)
 
-        def is_served(served: bool) -> None:
-            if not cluster.name and (orders := self.index.record_served(source.kind, served)):
+        def on_served(served: bool) -> None:
+            if cluster.name:
+                return
+            if orders := self.index.record_served(source.kind, served):
                 _log.info("%s are served now: %d orders are to be checked", source.kind.plural, len(orders))
-                self.queue.cold((), orders)
+                self.queue.add_to_backlog((), orders)
 
-        handler = EventHandler(source, cluster.name, self.index, enqueue, cold)
+        handler = EventHandler(source, cluster.name, self.index, enqueue, on_first_list)
         return Stream(
             cluster, source.kind, handler, namespace=namespace, metadata_only=source.metadata_only, pace=self._pace,
-            recovered=recovered, is_served=is_served,
+            on_recovery=on_recovery, on_served=on_served,
         )  # fmt: skip
 
     async def _run(self, stream: Stream) -> None:
-        """Secrets are listed after the planes, because only those that concern a plane or an order are remembered."""
         if stream.kind == SECRET:
-            for planes in [each for each in self.streams if each.kind == CONTROL_PLANE]:
+            # Only Secrets that concern a plane or an order are remembered, so the planes have to be known first.
+            for planes in [other for other in self.streams if other.kind == CONTROL_PLANE]:
                 await planes.answered.wait()
         await stream.run()
 
@@ -227,10 +230,10 @@ class Engine:
         await self._checkpoint.keep(self._start.undecided)
 
     async def _enqueue_when_listed(self, streams: Sequence[Stream]) -> None:
-        """Orders on any cluster have children on the management cluster."""
-        await self._start.run(
-            streams[0].cluster.name, [each for each in self.streams if each in streams or each.counts]
-        )
+        """Waits for the first lists of one cluster's streams, and enqueues the orders that need a signal."""
+        # The management cluster's streams count too, because orders on any cluster have children there.
+        awaited = [stream for stream in self.streams if stream in streams or stream.affects_readiness]
+        await self._start.run(streams[0].cluster.name, awaited)
         self._recovery.search_soon()
 
     async def _engage(self, name: str, changed: asyncio.Event) -> None:
@@ -270,7 +273,8 @@ class Engine:
         self.index.names.register(Registration.of(secret))
         self.index.registrations[name] = secret["metadata"].get("uid", "").encode() + _content(secret)
         streams = self._streams(cluster, namespaces_of(secret), placed_namespaces_of(secret))
-        self.engaged[name], self._clusters[name] = True, cluster
+        self.engaged[name] = True
+        self._clusters[name] = cluster
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(self._run(stream)) for stream in streams]
@@ -294,12 +298,12 @@ class Engine:
             await changed.wait()
             changed.clear()
             try:
-                now = await self._management.get(SECRET, self._clusters_namespace, secret["metadata"]["name"])
+                current = await self._management.get(SECRET, self._clusters_namespace, secret["metadata"]["name"])
             except ClusterError:
                 changed.set()
                 await asyncio.sleep(5)
                 continue
-            if now is None or _content(now) != _content(secret):
+            if current is None or _content(current) != _content(secret):
                 changed.set()
                 return
 

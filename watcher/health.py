@@ -23,7 +23,7 @@ QUEUE_SECONDS = 60.0
 
 @dataclass
 class Health:
-    """The state of the process. `watcher.__main__` sets the fields as components start and stop."""
+    """The state of the process. `watcher.program` sets the fields as components start and stop."""
 
     phase: str = "starting"
     leader: Leader | None = None
@@ -38,7 +38,7 @@ class Health:
         return "standby" if self.leader else self.phase
 
     def why_not_ready(self) -> list[str]:
-        """Everything that is wrong; empty when ready."""
+        """Returns a sentence for each failed check, and none if the watcher is ready."""
         if self.engine is None:
             if self.leader is None:
                 return [self.phase]
@@ -59,14 +59,15 @@ async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) 
     async def readyz(_: web.Request) -> web.Response:
         why = health.why_not_ready()
         snapshot = health.engine.status() if health.engine else GaugeValues()
+        clusters = {name: "listening" if ok else "unusable registration" for name, ok in snapshot.clusters.items()}
+        clusters |= {name: f"registered twice: served as {served}" for name, served in snapshot.doubles}
         body = {
             "ready": not why,
             "why": why,
             "role": health.role,
             "pending_rings": snapshot.pending,
             "oldest_pending_ring_seconds": round(snapshot.oldest_pending, 1),
-            "clusters": {name: "listening" if ok else "unusable registration" for name, ok in snapshot.clusters.items()}
-            | {name: f"registered twice: served as {served}" for name, served in snapshot.doubles},
+            "clusters": clusters,
         }
         return web.json_response(body, status=503 if why else 200)
 

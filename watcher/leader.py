@@ -29,9 +29,10 @@ _log = logging.getLogger(__name__)
 
 
 class Leader:
-    """Campaigns until cancelled, and runs `lead` while it holds the Lease. `read_at` is the time of the last read.
+    """Campaigns until it is cancelled, and runs `lead` while it holds the Lease.
 
-    installation  is named in the Lease at each write
+    installation  is written into the Lease's annotations, so that other installations can recognize ours
+    read_at       the time at which the Lease was last read
     """
 
     def __init__(
@@ -54,13 +55,14 @@ class Leader:
         self._renew = renew
         self._holder = ""
         self._error: ClusterError | None = None
-        self._held: Object | None = None
-        self._trouble = False
-        self._seen: tuple[str, float] = ("", 0.0)
+        self._last_written: Object | None = None
+        self._is_failing = False
+        self._version = ""
+        self._changed_at = 0.0
 
     async def run(self, lead: Callable[[], Awaitable[None]]) -> None:
         while True:
-            if not await self._try():
+            if not await self._acquire_or_renew():
                 await asyncio.sleep(self._renew * random.uniform(0.5, 1))
                 continue
             _log.info("this replica, %s, is the active one", self._identity)
@@ -85,7 +87,7 @@ class Leader:
     async def _release(self) -> None:
         lease = await self._cluster.get(LEASE, self._namespace, NAME)
         if lease and (lease.get("spec") or {}).get("holderIdentity") == self._identity:
-            await self._cluster.update(LEASE, self._written(lease, holder=""))
+            await self._cluster.update(LEASE, self._with_holder(lease, holder=""))
 
     async def _hold(self, work: asyncio.Future[None]) -> None:
         """Returns when the Lease is lost, could not be renewed in time, or the work ended by itself."""
@@ -95,82 +97,94 @@ class Leader:
             if done:
                 return
             before = time.monotonic()
-            # Stepping down under load would cause a cold start, which adds load.
-            if await self._try() or (self._error and self._error.status == 429):
+            is_renewed = await self._acquire_or_renew()
+            # A 429 counts as renewed, because stepping down under load would cause a cold start, which adds load.
+            is_throttled = self._error is not None and self._error.status == 429
+            if is_renewed or is_throttled:
                 renewed = before
             elif self._holder != self._identity:
                 return
 
-    async def _try(self) -> bool:
+    async def _acquire_or_renew(self) -> bool:
         """Acquires or renews the Lease. False if another replica holds it or a request fails."""
         self._error = None
         try:
             async with asyncio.timeout(self._renew):
-                lease = await self._renewed() or await self._acquired()
+                lease = await self._try_renew() or await self._try_acquire()
                 if lease is None:
                     return False
                 self._observe(lease)
-                self._held = lease if self._holder == self._identity else None
+                self._last_written = lease if self._holder == self._identity else None
         except Conflict:
             return False
         except (ClusterError, TimeoutError) as error:
-            level = logging.DEBUG if self._trouble else logging.WARNING
-            self._trouble = True
+            level = logging.DEBUG if self._is_failing else logging.WARNING
+            self._is_failing = True
             self._error = error if isinstance(error, ClusterError) else None
             what = f"the Lease {self._namespace}/{NAME} cannot be read or written"
             _log.log(level, "%s, retrying every few seconds: %s", what, str(error) or "no answer")
             return False
         return self._holder == self._identity
 
-    async def _renewed(self) -> Object | None:
-        """Updates the Lease as this replica last wrote it. None if it has to be read first."""
-        held, self._held = self._held, None
+    async def _try_renew(self) -> Object | None:
+        """Updates the Lease as this replica last wrote it, and returns it. Returns None if it must be read first."""
+        lease = self._last_written
+        self._last_written = None
+        if lease is None:
+            return None
         try:
-            return await self._cluster.update(LEASE, self._written(held, self._identity)) if held else None
+            return await self._cluster.update(LEASE, self._with_holder(lease, self._identity))
         except ClusterError as error:
             if error.status not in (404, 409):
                 raise
             return None
 
-    async def _acquired(self) -> Object | None:
-        """The Lease, after taking it if that is allowed. None if there is none, and it may not be created yet."""
+    async def _try_acquire(self) -> Object | None:
+        """Reads the Lease, takes it if that is allowed, and returns it. Returns None if it may not be created yet."""
         lease = await self._cluster.get(LEASE, self._namespace, NAME)
         if lease is None:
             if not self._may_create():
                 return None
             meta = {"name": NAME, "namespace": self._namespace}
-            return await self._cluster.create(LEASE, self._written({"metadata": meta}, self._identity))
+            return await self._cluster.create(LEASE, self._with_holder({"metadata": meta}, self._identity))
+        self._observe(lease)
         if self._may_take(lease):
-            return await self._cluster.update(LEASE, self._written(lease, self._identity))
+            return await self._cluster.update(LEASE, self._with_holder(lease, self._identity))
         return lease
 
     def _may_create(self) -> bool:
         return True
 
     def _may_take(self, lease: Object) -> bool:
-        self._observe(lease)
         return self._is_free()
 
     def _is_free(self) -> bool:
-        return self._holder in ("", self._identity) or time.monotonic() - self._seen[1] > self._duration
+        return self._holder in ("", self._identity) or time.monotonic() - self._changed_at > self._duration
 
     def _observe(self, lease: Object) -> None:
         self.read_at = time.monotonic()
-        if self._trouble:
-            self._trouble = False
+        if self._is_failing:
+            self._is_failing = False
             _log.info("the Lease %s/%s is readable again", self._namespace, NAME)
         holder = (lease.get("spec") or {}).get("holderIdentity") or ""
-        if holder not in ("", self._holder) and Installation.of(lease).is_run and not self.installation.is_run:
+        is_new_holder = holder not in ("", self._holder)
+        if is_new_holder and Installation.of(lease).is_run and not self.installation.is_run:
             _log.warning("%s, a `c5c3-orders run`, serves the orders: this installation waits until it stops", holder)
         self._holder = holder
         version = lease["metadata"]["resourceVersion"]
-        if version != self._seen[0]:
-            self._seen = (version, self.read_at)
+        if version != self._version:
+            self._version = version
+            self._changed_at = self.read_at
 
-    def _written(self, lease: Object, holder: str) -> Object:
+    def _with_holder(self, lease: Object, holder: str) -> Object:
         spec = lease.get("spec") or {}
         now = micro_time(datetime.now(UTC))
-        taken = spec.get("holderIdentity") != holder
+        acquired = spec.get("acquireTime") or now
+        transitions = int(spec.get("leaseTransitions") or 0)
+        if spec.get("holderIdentity") != holder:
+            acquired = now
+            if holder:  # a release is no transition
+                transitions += 1
         written = {
             **lease,
             "spec": {
@@ -178,8 +192,8 @@ class Leader:
                 "holderIdentity": holder,
                 "leaseDurationSeconds": round(self._duration) if holder else 1,
                 "renewTime": now,
-                "acquireTime": now if taken else spec.get("acquireTime") or now,
-                "leaseTransitions": int(spec.get("leaseTransitions") or 0) + bool(taken and holder),
+                "acquireTime": acquired,
+                "leaseTransitions": transitions,
             },
         }
         return self.installation.named_in(written)

@@ -54,27 +54,29 @@ class GaugeValues:
 
 
 _observe: Callable[[], GaugeValues] = GaugeValues
-_seen: tuple[float, GaugeValues] = (0.0, GaugeValues())
+_latest = GaugeValues()
+_latest_at = 0.0
 
 
 def expose(query: Callable[[], GaugeValues]) -> None:
     """Makes `query` the source of the gauges."""
-    global _observe, _seen
-    _observe, _seen = query, (0.0, GaugeValues())
+    global _observe, _latest_at
+    _observe = query
+    _latest_at = 0.0
 
 
 def cluster_label(name: str) -> str:
-    """Names the management cluster, because Prometheus treats an empty label as absent."""
+    """Returns the label `cluster`. The management cluster gets a name, because Prometheus drops an empty label."""
     return name or MANAGEMENT
 
 
 def _snapshot() -> GaugeValues:
-    """One snapshot serves all gauges of a scrape, because it may count thousands of objects."""
-    global _seen
-    if time.monotonic() - _seen[0] > _ONE_SCRAPE_SECONDS:
-        snapshot = _observe()
-        _seen = (time.monotonic(), snapshot)  # the time after counting, which may take longer than the limit
-    return _seen[1]
+    """Returns the same values to all gauges of one scrape, because computing them may count thousands of objects."""
+    global _latest, _latest_at
+    if time.monotonic() - _latest_at > _ONE_SCRAPE_SECONDS:
+        _latest = _observe()
+        _latest_at = time.monotonic()  # the time after counting, which may take longer than the limit
+    return _latest
 
 
 def _gauge(name: str, description: str, values: Callable[[GaugeValues], Iterable[Observation]]) -> None:

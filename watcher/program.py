@@ -10,7 +10,6 @@ import contextlib
 import gc
 import logging
 import resource
-import signal
 import socket
 import uuid
 from functools import partial
@@ -22,7 +21,7 @@ from temporalio.service import RPCError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, connect_management
 from watcher import changes, metrics
-from watcher.checks import CannotStart, check_cluster
+from watcher.checks import check_cluster
 from watcher.engine import Engine
 from watcher.health import Health, serve
 from watcher.leader import Leader
@@ -31,6 +30,7 @@ from watcher.queue.workqueue import Rates
 from watcher.settings import WatcherSettings
 from worker.runtime.installation import EXTERNAL, Installation
 from worker.runtime.release import code_digest, version
+from worker.runtime.startup import CannotStart, on_stop_signal
 from worker.runtime.telemetry.providers import Telemetry, start
 from worker.runtime.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
 from workflows.declaration.kind import Registry
@@ -43,8 +43,7 @@ _END_SECONDS = 4.0
 async def _serve(settings: WatcherSettings, registry: Registry, telemetry: Telemetry) -> None:
     """Runs until SIGTERM or SIGINT. If it cannot start, it raises one of the errors that `run` reports."""
     stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    on_stop_signal(stop.set)
     health = Health()
     metrics.expose(health.snapshot)
     server = await serve(settings.http_bind, health, telemetry.prometheus_text)
@@ -124,9 +123,9 @@ async def lead(
 
 
 def _release(settings: WatcherSettings, temporal_id: str) -> str:
-    """After a change of any of these, a start reconciles every order."""
-    shared = (settings.serve_planes, settings.backup, settings.planes_openbao_url, temporal_id)
-    return f"{version()} {changes.digest([code_digest(), *shared]).hex()[:16]}"
+    """Returns an id of version, code and settings for the checkpoint. If it changes, a start reconciles every order."""
+    inputs = (settings.serve_planes, settings.backup, settings.planes_openbao_url, temporal_id)
+    return f"{version()} {changes.digest([code_digest(), *inputs]).hex()[:16]}"
 
 
 async def _check_search_attributes(client: Client) -> None:
@@ -140,7 +139,7 @@ async def _check_search_attributes(client: Client) -> None:
 
 
 def raise_file_limit() -> None:
-    """Each watch holds a connection, and the usual soft limit is 1,024 open files."""
+    """Raises the limit of open files, because each watch holds a connection and the usual limit is 1,024."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.suppress(ValueError, OSError):  # macOS refuses an unlimited number
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

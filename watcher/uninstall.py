@@ -30,10 +30,10 @@ _NAMED = 5
 
 
 async def orders_left(settings: WatcherSettings) -> list[str]:
-    """One sentence per obstacle to an uninstall. Errors of the management cluster are raised."""
+    """Returns one sentence for each obstacle to an uninstall. Errors of the management cluster are raised."""
     home = await connect_management(settings.kubeconfig)
     try:
-        obstacles = await _on(home, [None])
+        obstacles = await _obstacles_on(home, [None])
         registered = await home.list(SECRET, settings.clusters_namespace, labels=REGISTRATION_LABEL)
         for secret in registered["items"]:
             name = secret["metadata"]["name"]
@@ -41,7 +41,7 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
                 target = await connect_target(name, kubeconfig_of(secret))
                 try:
                     await target.server_version()  # another server's 404 would read as a cluster without orders
-                    obstacles += await _on(target, namespaces_of(secret) or [None])
+                    obstacles += await _obstacles_on(target, namespaces_of(secret) or [None])
                 finally:
                     await target.close()
             except (ClusterError, BadKubeconfig) as error:
@@ -53,20 +53,20 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
     return obstacles
 
 
-async def _on(cluster: Cluster, namespaces: Sequence[str | None]) -> list[str]:
+async def _obstacles_on(cluster: Cluster, namespaces: Sequence[str | None]) -> list[str]:
     obstacles = []
     where = f"on cluster {cluster.name}" if cluster.name else "on the management cluster"
-    for kind in (each.resource for each in REGISTRY if each.on_targets or not cluster.name):
-        found: list[str] = []
+    for kind in REGISTRY.definitions(on_target=bool(cluster.name)):
+        names: list[str] = []
         for namespace in namespaces:
             try:
                 listed = await cluster.list(kind, namespace, metadata_only=True)
             except NotServed:
                 continue
-            found += [f"{one['metadata']['namespace']}/{one['metadata']['name']}" for one in listed["items"]]
-        if found:
-            more = f" and {len(found) - _NAMED} more" if len(found) > _NAMED else ""
-            obstacles.append(f"{kind.kind} {', '.join(found[:_NAMED])}{more} {where}: delete what is ordered first")
+            names += [f"{order['metadata']['namespace']}/{order['metadata']['name']}" for order in listed["items"]]
+        if names:
+            more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
+            obstacles.append(f"{kind.kind} {', '.join(names[:_NAMED])}{more} {where}: delete what is ordered first")
     return obstacles
 
 

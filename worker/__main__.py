@@ -19,11 +19,9 @@ def main(
     settings = start.configure(WorkerSettings, argv, prog, "Runs the workflows and activities that reconcile orders.")
     with start.importing():
         from worker.program import run
-        from workflows.api.kinds import CREDENTIAL_ROTATION
-        from workflows.registry import with_planes
-    # Even without a namespace, because the run of a plane that is no longer served has to end.
-    served = with_planes(settings.plane_namespaces)
-    served = served if settings.serves_rotations else served.leaving(CREDENTIAL_ROTATION)
+        from workflows.registry import served_kinds
+    # The planes' workflow is needed even without a namespace, because the run of a plane that was served has to end.
+    served = served_kinds(settings.plane_namespaces, rotations=settings.serves_rotations)
     start.leave(run(settings, registry or served))
 
 

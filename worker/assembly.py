@@ -43,7 +43,7 @@ def activities_over(
     functions: Functions = FUNCTIONS,
     options: Options | None = None,
 ) -> list[Callable[..., Any]]:
-    """The shared activities, and those of every kind in the registry."""
+    """Returns the shared activities, and those of every kind in the registry."""
     runner = StepRunner(clusters, openbao, registry, functions, options)
     orders = Orders(clusters, runner)
     enforcer = Enforcer(clusters, registry, Passes(runner))
@@ -58,7 +58,7 @@ def build(
     activities: Sequence[Callable[..., Any]],
     runner: WorkflowRunner | None = None,
 ) -> Worker:
-    """A worker that is not running yet. Tracing comes with the client, failure types with each workflow."""
+    """Returns a worker that is not running yet."""
     window = Window(settings.max_concurrent_activities, _free_slots(client, settings).set)
     return Worker(
         client,
@@ -80,7 +80,7 @@ def build(
 
 
 def _free_slots(client: Client, settings: WorkerSettings) -> MetricGauge:
-    """The SDK's gauge of free activity slots. The SDK sets it only for its own slot suppliers."""
+    """Returns the SDK's gauge of free activity slots, which the SDK does not set for a custom slot supplier."""
     meter = (client.service_client.config.runtime or Runtime.default()).metric_meter
     gauge = meter.create_gauge(
         "temporal_worker_task_slots_available", "Current number of available slots per task type"
@@ -91,7 +91,7 @@ def _free_slots(client: Client, settings: WorkerSettings) -> MetricGauge:
 
 
 def _version(settings: WorkerSettings) -> WorkerDeploymentConfig:
-    """The worker's version. Without a deployment name it is informational, and any worker serves any order.
+    """Returns the worker's version. Without a deployment name it is informational, and any worker serves any order.
 
     With one, running orders move to the newest version automatically, and `workflow.patched` keeps them replayable. A
     version is always set, because Temporal would otherwise hash every module at startup to derive one.

@@ -10,11 +10,13 @@ import asyncio
 import itertools
 import logging
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
-from activities.clients.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.runtime import installation
+from worker.runtime.startup import CannotStart, is_served, until_answered
 from worker.settings import WorkerSettings
 from workflows.api.kinds import (
     CERTIFICATE,
@@ -34,15 +36,11 @@ _RENEWED_WITHIN = 10.0  # CobaltCore renews every 2 s and gives up leading after
 _POLL_SECONDS = 1.0
 
 
-class CannotStart(Exception):
-    """The worker must not, or cannot, start; one sentence with the remedy."""
-
-
 async def check_cluster(
     cluster: Cluster, settings: WorkerSettings, registry: Registry, *, patience: float = 30.0
 ) -> None:
     """Raises CannotStart unless the required kinds are readable and CobaltCore is not in the way."""
-    await _answers(cluster, settings, patience)
+    await _wait_for_cluster(cluster, settings, patience)
     needed = tuple(dict.fromkeys((*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)))
     if missing := await _unserved(cluster, needed, settings.operator_namespace):
         raise CannotStart(
@@ -58,39 +56,32 @@ async def check_cluster(
         await _check_alone(cluster, settings.reference_namespace)
 
 
-async def _answers(cluster: Cluster, settings: WorkerSettings, patience: float) -> None:
+async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, patience: float) -> None:
     """Waits up to `patience` seconds for an API server that is still starting."""
-    end = asyncio.get_running_loop().time() + patience
-    while True:
-        try:
-            await cluster.get(LEASE, settings.reference_namespace, REFERENCE_LEASE)
-            return
-        except ClusterError as error:
-            where = f"the kubeconfig {settings.kubeconfig}" if settings.kubeconfig else "the pod's ServiceAccount"
-            if error.status == 403:
-                raise _forbidden(LEASE, error) from None
-            if error.status == 401:
-                raise CannotStart(f"the management cluster rejects the login (401): check {where}") from None
-            if not error.transient or asyncio.get_running_loop().time() >= end:
-                raise CannotStart(f"the management cluster cannot be used: {error}; check {where}") from None
-            _log.warning("waiting for the management cluster: %s", error)
-        await asyncio.sleep(_POLL_SECONDS)
+    request = partial(cluster.get, LEASE, settings.reference_namespace, REFERENCE_LEASE)
+    try:
+        await until_answered(request, patience=patience, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
+    except ClusterError as error:
+        where = f"the kubeconfig {settings.kubeconfig}" if settings.kubeconfig else "the pod's ServiceAccount"
+        if error.status == 403:
+            raise _forbidden(LEASE, error) from None
+        if error.status == 401:
+            raise CannotStart(f"the management cluster rejects the login (401): check {where}") from None
+        raise CannotStart(f"the management cluster cannot be used: {error}; check {where}") from None
 
 
 async def _unserved(cluster: Cluster, kinds: Sequence[Kind], namespace: str) -> str:
-    """The kinds that are not served, as text for a message."""
-    missing = [kind for kind in kinds if not await _served(cluster, kind, namespace)]
-    return ", ".join(f"{kind.kind} ({kind.api_version})" for kind in missing)
-
-
-async def _served(cluster: Cluster, kind: Kind, namespace: str) -> bool:
-    try:
-        await cluster.list(kind, namespace, metadata_only=True)
-    except NotServed:
-        return False
-    except ClusterError as error:
-        raise _forbidden(kind, error) if error.status == 403 else error from None
-    return True
+    """Returns the kinds that are not served, as text for a message."""
+    missing = []
+    for kind in kinds:
+        try:
+            if not await is_served(cluster, kind, namespace):
+                missing.append(f"{kind.kind} ({kind.api_version})")
+        except ClusterError as error:
+            if error.status == 403:
+                raise _forbidden(kind, error) from None
+            raise
+    return ", ".join(missing)
 
 
 def _forbidden(kind: Kind, error: ClusterError) -> CannotStart:
@@ -119,25 +110,20 @@ async def wait_for_end_of_run(cluster: Cluster, settings: WorkerSettings, waitin
         f"the Lease {lease} names a `c5c3-orders run`, which has its own Temporal: stop that, and our watcher takes the"
         " Lease. If the watcher has C5C3_LEADER_ELECTION=false, delete the Lease"
     )
+    read = partial(installation.read, cluster, settings.operator_namespace)
     for attempt in itertools.count():
-        try:
-            named = await installation.read(cluster, settings.operator_namespace)
-            if named is None or not named.is_run:
-                return
-        except ClusterError as error:
-            if not error.transient:
-                raise
-            _log.warning("waiting for the management cluster: %s", error)
-        else:
-            waiting(why)
-            if attempt % 60 == 0:
-                _log.warning("waiting, because %s", why)
+        serving = await until_answered(read, pause=_POLL_SECONDS, longest_pause=_POLL_SECONDS)
+        if serving is None or not serving.is_run:
+            return
+        waiting(why)
+        if attempt % 60 == 0:
+            _log.warning("waiting, because %s", why)
         await asyncio.sleep(_POLL_SECONDS)
 
 
 async def renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, bool]:
     """Returns the Lease's holder and whether it is renewing. Detecting a stopped holder takes ten seconds."""
-    first = await _lease(cluster, namespace, name)
+    first = await _lease_spec(cluster, namespace, name)
     holder = str(first.get("holderIdentity") or "")
     if not holder:
         return "", False
@@ -145,13 +131,13 @@ async def renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, boo
     end = asyncio.get_running_loop().time() + _RENEWED_WITHIN
     while asyncio.get_running_loop().time() < end:
         await asyncio.sleep(_POLL_SECONDS)
-        now = await _lease(cluster, namespace, name)
-        if now.get("holderIdentity") and now != first:
-            return str(now["holderIdentity"]), True
+        latest = await _lease_spec(cluster, namespace, name)
+        if latest.get("holderIdentity") and latest != first:
+            return str(latest["holderIdentity"]), True
     return holder, False
 
 
-async def _lease(cluster: Cluster, namespace: str, name: str) -> dict[str, Any]:
+async def _lease_spec(cluster: Cluster, namespace: str, name: str) -> dict[str, Any]:
     lease = await cluster.get(LEASE, namespace, name)
     spec: dict[str, Any] = (lease or {}).get("spec") or {}
     return spec

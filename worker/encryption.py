@@ -47,8 +47,8 @@ class Keyless(PayloadCodec):
         return list(payloads)
 
     async def decode(self, payloads: Sequence[Payload]) -> list[Payload]:
-        for each in payloads:
-            if each.metadata.get("encoding") == _ENCODING:
+        for payload in payloads:
+            if _is_encrypted(payload):
                 raise CannotOpen(
                     "Temporal's answer is encrypted: run this in the worker's pod, or set C5C3_PAYLOAD_KEYS_DIR to a"
                     " folder with the keys (what was asked for may have been done all the same)"
@@ -70,15 +70,14 @@ class Sealed(PayloadCodec):
     async def encode(self, payloads: Sequence[Payload]) -> list[Payload]:
         if self._active is None:
             return list(payloads)
-        return [self._seal(self._active, each) for each in payloads]  # the key stays in memory if its file goes
+        return [self._seal(self._active, payload) for payload in payloads]
 
     async def decode(self, payloads: Sequence[Payload]) -> list[Payload]:
-        return [
-            await self._open(each) if each.metadata.get("encoding") == _ENCODING else each for each in payloads
-        ]  # fmt: skip
+        return [await self._open(payload) if _is_encrypted(payload) else payload for payload in payloads]
 
     def _seal(self, key_id: str, payload: Payload) -> Payload:
-        nonce, name = os.urandom(_NONCE_BYTES), key_id.encode()
+        nonce = os.urandom(_NONCE_BYTES)
+        name = key_id.encode()
         sealed = AESGCM(self._keys[key_id]).encrypt(nonce, payload.SerializeToString(), name)
         return Payload(metadata={"encoding": _ENCODING, _KEY_ID: name}, data=nonce + sealed)
 
@@ -91,7 +90,8 @@ class Sealed(PayloadCodec):
             raise CannotOpen(
                 f"a payload is encrypted with key {key_id!r}, and {self._folder} has no file of that name: put it back"
             )
-        nonce, sealed = payload.data[:_NONCE_BYTES], payload.data[_NONCE_BYTES:]
+        nonce = payload.data[:_NONCE_BYTES]
+        sealed = payload.data[_NONCE_BYTES:]
         try:
             return Payload.FromString(AESGCM(key).decrypt(nonce, sealed, name))
         except InvalidTag:
@@ -100,7 +100,7 @@ class Sealed(PayloadCodec):
             ) from None
 
     async def _reload(self) -> Mapping[str, bytes]:
-        """Reloads the keys. Returns none on failure, so that the caller reports the payload's missing key."""
+        """Reads the keys again. Returns {} on a failure, so that the caller reports the payload's missing key."""
         try:
             return await asyncio.to_thread(read_keys, self._folder)
         except BadKeys as error:
@@ -108,12 +108,16 @@ class Sealed(PayloadCodec):
             return {}
 
 
+def _is_encrypted(payload: Payload) -> bool:
+    return payload.metadata.get("encoding") == _ENCODING
+
+
 def read_keys(folder: Path) -> Mapping[str, bytes]:
-    """Every key of the folder by its id. Raises BadKeys."""
+    """Returns every key of the folder by its id. Raises BadKeys."""
     try:
         # Kubernetes keeps its own folders and links beside the files, all with a dot in front.
-        files = [each for each in sorted(folder.iterdir()) if not each.name.startswith(".") and each.is_file()]
-        keys = {each.name: _key(each) for each in files}
+        files = [file for file in sorted(folder.iterdir()) if not file.name.startswith(".") and file.is_file()]
+        keys = {file.name: _key(file) for file in files}
     except OSError as error:
         raise BadKeys(f"{error.filename} cannot be read ({error.strerror}): mount the Secret with the keys") from None
     if not keys:
@@ -122,14 +126,14 @@ def read_keys(folder: Path) -> Mapping[str, bytes]:
 
 
 def active_key(keys: Mapping[str, bytes], wanted: str | None, folder: Path) -> str | None:
-    """The id of the encryption key, or None to disable encryption. Raises BadKeys."""
+    """Returns the id of the key for new payloads, or None to disable encryption. Raises BadKeys."""
     if wanted == NONE:
         return None
-    there = ", ".join(keys)
+    key_ids = ", ".join(keys)
     if wanted is None and len(keys) > 1:
-        raise BadKeys(f"{folder} has the keys {there}: set C5C3_PAYLOAD_KEY to the key for new payloads")
+        raise BadKeys(f"{folder} has the keys {key_ids}: set C5C3_PAYLOAD_KEY to the key for new payloads")
     if wanted is not None and wanted not in keys:
-        raise BadKeys(f"{folder} has no key {wanted}, only {there}: set C5C3_PAYLOAD_KEY to one of them or add it")
+        raise BadKeys(f"{folder} has no key {wanted}, only {key_ids}: set C5C3_PAYLOAD_KEY to one of them or add it")
     return wanted or next(iter(keys))
 
 
@@ -139,7 +143,7 @@ def _key(file: Path) -> bytes:
     forms = [content, bare, bare.removesuffix(b"\n"), bare.removesuffix(b"\r\n")]  # a raw key may end in any byte
     with suppress(saved.Unreadable):
         forms.append(saved.from_base64(content))
-    key = next((each for each in forms if len(each) == _KEY_BYTES), None)
+    key = next((form for form in forms if len(form) == _KEY_BYTES), None)
     if key is None or file.name == NONE:
         raise BadKeys(
             f"{file} is no key: a key is 32 bytes, raw or in base64, in a file that is not called `{NONE}`; make one by"

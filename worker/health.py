@@ -1,8 +1,7 @@
 """/healthz, /readyz and /metrics of the worker, on one port.
 
 The worker is ready only if Temporal lists it as a recent poller of both workflow and activity tasks. A live process or
-an open connection is not enough. By default Temporal lists the pollers of one partition of the task queue. If the
-worker is not among them, all partitions are asked. That mode is deprecated, so it is only the second request.
+an open connection is not enough.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from worker.runtime import serving
 from worker.runtime.serving import Metrics
 
 RECENT = timedelta(seconds=130)
-"""A poll lasts up to a minute and is noted at its end and beginning; two of them may be lost."""
+"""How old the last poll may be. A poll lasts up to a minute, and two of them may go unrecorded."""
 _KEPT_SECONDS = 5.0
 _QUEUES = {
     "workflow": TaskQueueType.TASK_QUEUE_TYPE_WORKFLOW,
@@ -59,10 +58,10 @@ class Polling:
 
     async def _ask(self) -> str:
         # Concurrent, because each answer may take 4.5 s and a probe waits only 5 s.
-        answers = await asyncio.gather(*(self._ask_about(word, queue) for word, queue in _QUEUES.items()))
+        answers = await asyncio.gather(*(self._ask_about(queue_type, queue) for queue_type, queue in _QUEUES.items()))
         return next((why for why in answers if why), "")
 
-    async def _ask_about(self, word: str, queue: TaskQueueType.ValueType) -> str:
+    async def _ask_about(self, queue_type: str, queue: TaskQueueType.ValueType) -> str:
         client = self._worker.client  # replaced when the TLS files are rotated
         request = DescribeTaskQueueRequest(
             namespace=client.namespace,
@@ -73,8 +72,9 @@ class Polling:
             answer = await client.workflow_service.describe_task_queue(request, timeout=timedelta(seconds=3))
         except RPCError as error:
             return f"Temporal does not list its pollers: {error.message}"
-        if self._among(answer.pollers):
+        if self._is_listed_in(answer.pollers):
             return ""
+        # That answer covers one partition of the task queue. The mode that covers all is deprecated, so it is second.
         request = DescribeTaskQueueRequest(
             namespace=client.namespace,
             task_queue=request.task_queue,
@@ -85,13 +85,16 @@ class Polling:
         )
         with suppress(RPCError):
             answer = await client.workflow_service.describe_task_queue(request, timeout=timedelta(seconds=1.5))
-            if any(self._among(version.types_info[queue].pollers) for version in answer.versions_info.values()):
+            if any(self._is_listed_in(version.types_info[queue].pollers) for version in answer.versions_info.values()):
                 return ""
-        return f"Temporal has not seen this worker poll for {word} tasks on {self._worker.task_queue} lately"
+        return f"Temporal has not seen this worker poll for {queue_type} tasks on {self._worker.task_queue} lately"
 
-    def _among(self, pollers: Iterable[PollerInfo]) -> bool:
+    def _is_listed_in(self, pollers: Iterable[PollerInfo]) -> bool:
         oldest = datetime.now(UTC) - RECENT
-        return any(one.identity == self._identity and one.last_access_time.ToDatetime(UTC) >= oldest for one in pollers)
+        return any(
+            poller.identity == self._identity and poller.last_access_time.ToDatetime(UTC) >= oldest
+            for poller in pollers
+        )
 
 
 async def serve(
@@ -109,7 +112,8 @@ async def serve(
         return web.Response(text=f"{why or 'ready'}\n", status=503 if why else 200)
 
     async def measured() -> bytes:
-        _polling.set(0 if await (why_not_polling or why_not_ready)() else 1)
+        check = why_not_polling or why_not_ready
+        _polling.set(0 if await check() else 1)
         return await metrics()
 
     return await serving.serve(bind, readyz, measured)

@@ -9,12 +9,11 @@ import asyncio
 import gc
 import logging
 import os
-import signal
 import socket
 import threading
 from collections.abc import Coroutine
 from contextlib import AsyncExitStack
-from typing import Any, TypeVar
+from typing import Any
 
 import uvloop
 from temporalio.client import Client
@@ -26,22 +25,18 @@ from activities.clients.kube.clusters import BadKubeconfig, Clusters, connect_ma
 from activities.clients.openbao.sessions import OpenBao
 from activities.step.options import Options
 from worker import assembly, health, versions
-from worker.checks import CannotStart, check_cluster, wait_for_end_of_run
+from worker.checks import check_cluster, wait_for_end_of_run
 from worker.runtime import temporal
+from worker.runtime.startup import CannotStart, Stopped, on_stop_signal, unless_stopped
 from worker.runtime.telemetry import providers as telemetry
 from worker.settings import WorkerSettings
 from workflows.declaration.kind import Registry
 from workflows.lockout.workflow import LockoutRun
 
 _log = logging.getLogger("worker")
-T = TypeVar("T")
 
 _AFTER_GRACE_SECONDS = 10
 """Time after the grace period for cancelling steps and disconnecting from Temporal."""
-
-
-class Stopped(Exception):
-    """A stop was requested during startup."""
 
 
 def run(settings: WorkerSettings, registry: Registry) -> int:
@@ -52,8 +47,7 @@ def run(settings: WorkerSettings, registry: Registry) -> int:
 async def _run(settings: WorkerSettings, registry: Registry) -> int:
     providers = telemetry.start(settings, "c5c3-worker")
     stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    on_stop_signal(stop.set)
     try:
         await _serve(settings, registry, providers, stop)
     except Stopped:
@@ -76,16 +70,16 @@ async def _serve(
     settings: WorkerSettings, registry: Registry, providers: telemetry.Telemetry, stop: asyncio.Event
 ) -> None:
     readiness = Readiness()
-    async with AsyncExitStack() as held:
+    async with AsyncExitStack() as stack:
         try:
             runner = await health.serve(settings.http_bind, readiness, providers.prometheus_text)
         except OSError as error:
             raise CannotStart(f"cannot listen on {settings.http_address} ({error}): set C5C3_HTTP_ADDRESS") from None
-        held.push_async_callback(runner.cleanup)
+        stack.push_async_callback(runner.cleanup)
 
         readiness.set_step("checking the management cluster")
         clusters = Clusters(await connect_management(settings.kubeconfig), settings.clusters_namespace)
-        held.push_async_callback(clusters.close)
+        stack.push_async_callback(clusters.close)
         await unless_stopped(stop, check_cluster(clusters.management, settings, registry))
 
         await unless_stopped(stop, wait_for_end_of_run(clusters.management, settings, readiness.set_step))
@@ -102,7 +96,7 @@ async def serve(
 ) -> None:
     """Connects to Temporal and serves orders until `stop` is set. Raises `Stopped` if that happens during startup."""
     identity = f"worker@{socket.gethostname()}:{os.getpid()}"
-    async with AsyncExitStack() as held:
+    async with AsyncExitStack() as stack:
         readiness.set_step(f"waiting for Temporal at {settings.temporal_address}")
         client = await unless_stopped(stop, temporal.connect(settings, identity=identity, runtime=providers.runtime))
         await unless_stopped(stop, temporal.check_search_attributes(client))
@@ -120,22 +114,22 @@ async def serve(
         # Objects loaded so far are permanent. Scanning them in each full collection would delay every step.
         gc.collect()
         gc.freeze()
-        for watching in _watching(settings, client, worker):
-            await held.enter_async_context(temporal.beside(watching))
+        for work in _background_work(settings, client, worker):
+            await stack.enter_async_context(temporal.beside(work))
         _log.info("serving orders from task queue %s as %s", settings.task_queue, identity)
         await _until_stopped(worker, stop, settings.graceful_shutdown_seconds)
 
 
-def _watching(settings: WorkerSettings, client: Client, worker: Worker) -> list[Coroutine[Any, Any, None]]:
-    """The background tasks that run alongside the worker."""
+def _background_work(settings: WorkerSettings, client: Client, worker: Worker) -> list[Coroutine[Any, Any, None]]:
+    """Returns the coroutines that run alongside the worker."""
 
     def use(renewed: Client) -> None:
         worker.client = renewed
 
-    watching = [temporal.follow_credentials(settings, client, use)]
+    work = [temporal.follow_credentials(settings, client, use)]
     if settings.deployment_name and settings.build_id:
-        watching.append(versions.follow(lambda: worker.client, settings.deployment_name, settings.build_id))
-    return watching
+        work.append(versions.follow(lambda: worker.client, settings.deployment_name, settings.build_id))
+    return work
 
 
 async def _until_stopped(worker: Worker, stop: asyncio.Event, grace: int) -> None:
@@ -166,22 +160,8 @@ def _exit_after(seconds: float) -> None:
     timer.start()
 
 
-async def unless_stopped(stop: asyncio.Event, work: Coroutine[Any, Any, T]) -> T:
-    """Returns the result of `work`, or raises Stopped if `stop` is set first."""
-    task = asyncio.create_task(work)
-    stopped = asyncio.create_task(stop.wait())
-    try:
-        await asyncio.wait({task, stopped}, return_when=asyncio.FIRST_COMPLETED)
-        if task.done():
-            return task.result()
-        raise Stopped
-    finally:
-        stopped.cancel()
-        task.cancel()
-
-
 class Readiness:
-    """The reason for not being ready: the current startup step, later the result of the readiness check."""
+    """Returns, when called, why the worker is not ready: its startup step, and later the result of its check."""
 
     def __init__(self) -> None:
         self._step = "starting"

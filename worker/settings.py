@@ -52,8 +52,8 @@ class BadSettings(Exception):
 
 
 def _host_port(value: str) -> str:
-    found = re.fullmatch(r"(?:[\w.:-]*|\[[\w.:%]+\]):([0-9]{1,5})", value)
-    if not found or int(found[1]) > 65535:
+    match = re.fullmatch(r"(?:[\w.:-]*|\[[\w.:%]+\]):([0-9]{1,5})", value)
+    if not match or int(match[1]) > 65535:
         raise ValueError("it is HOST:PORT, as in localhost:7233")
     return value
 
@@ -78,7 +78,8 @@ def _namespaces(value: str) -> str:
 
 def _bare(value: str) -> str:
     value = saved.text(value).strip()
-    return value[1:-1] if len(value) > 1 and value[0] == value[-1] and value[0] in "\"'" else value
+    is_quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "\"'"
+    return value[1:-1] if is_quoted else value
 
 
 Address = Annotated[str, AfterValidator(_host_port)]
@@ -180,7 +181,7 @@ class ConnectionSettings(BaseSettings):
         return host.strip("[]") or None, int(port)
 
     def api_key(self) -> str | None:
-        """The API key, from the environment or its file. Raises OSError or `saved.Unreadable`."""
+        """Returns the API key from the environment or its file. Raises OSError or `saved.Unreadable`."""
         if self.temporal_api_key_file:
             return saved.token(self.temporal_api_key_file.read_bytes())
         return saved.token(self.temporal_api_key.get_secret_value()) if self.temporal_api_key else None
@@ -244,8 +245,10 @@ class WorkerSettings(ConnectionSettings):
 
     @property
     def serves_rotations(self) -> bool:
-        """A build of CobaltCore without the order kinds still has its reconciler for this kind."""
-        return super().serves_rotations and (self.serve_credential_rotations or not self.serve_beside_reference)
+        if self.serve_credential_rotations is not None:
+            return self.serve_credential_rotations
+        # CobaltCore serves CredentialRotations even in a build without the other kinds of orders.
+        return not self.serve_beside_reference
 
     @property
     def shared_types(self) -> frozenset[str]:
@@ -269,20 +272,21 @@ def load(settings: type[S], **given: Any) -> S:
 
     given  values that override the environment
     """
-    wrong = [_unknown(name, settings) for name in sorted(os.environ) if _is_unknown(name, settings)]
+    errors = [_unknown_message(name, settings) for name in sorted(os.environ) if _is_unknown(name, settings)]
     try:
         loaded = settings(**given)
     except ValidationError as error:
-        wrong += [
-            _sentence(settings, dict(detail)) for detail in error.errors(include_url=False, include_context=False)
+        errors += [
+            _invalid_message(settings, dict(detail))
+            for detail in error.errors(include_url=False, include_context=False)
         ]
-    if wrong:
-        raise BadSettings("\n".join(wrong))
+    if errors:
+        raise BadSettings("\n".join(errors))
     return loaded
 
 
 def describe(settings: type[BaseSettings], without: Collection[str] = ()) -> str:
-    """Each variable with its default and purpose, for --help."""
+    """Lists each variable with its default and purpose, for --help."""
     lines = []
     for name, field in settings.model_fields.items():
         if name in without:
@@ -304,14 +308,14 @@ def _is_unknown(name: str, settings: type[BaseSettings]) -> bool:
     }
 
 
-def _unknown(name: str, settings: type[BaseSettings]) -> str:
+def _unknown_message(name: str, settings: type[BaseSettings]) -> str:
     known = [PREFIX + field.upper() for field in settings.model_fields]
     near = difflib.get_close_matches(name.upper(), known, n=1)
     shown = name if name.isidentifier() else repr(name)  # shows a byte order mark or a blank
     return f"{shown} is not a setting: " + (f"did you mean {near[0]}?" if near else f"there are {', '.join(known)}.")
 
 
-def _sentence(settings: type[BaseSettings], detail: dict[str, Any]) -> str:
+def _invalid_message(settings: type[BaseSettings], detail: dict[str, Any]) -> str:
     message = str(detail["msg"]).removeprefix("Value error, ")
     field = settings.model_fields.get(str(detail["loc"][0])) if detail["loc"] else None
     if field is None:
@@ -319,13 +323,16 @@ def _sentence(settings: type[BaseSettings], detail: dict[str, Any]) -> str:
     name = PREFIX + str(detail["loc"][0]).upper()
     if detail["type"] == "missing":
         return f"{name} is not set: it is {field.description}."
-    value = "" if _secret(field) else f" {_shown(detail['input'])!r}"
+    value = "" if _is_secret(field) else f" {_shown(detail['input'])!r}"
     return f"{name}{value} cannot be used ({message[:1].lower()}{message[1:]}): it is {field.description}."
 
 
-def _secret(field: FieldInfo) -> bool:
+def _is_secret(field: FieldInfo) -> bool:
     return SecretStr in (field.annotation, *get_args(field.annotation))
 
 
 def _shown(value: object) -> str:
-    return str(value) if isinstance(value, Path) or len(str(value)) < 200 else str(value)[:200] + "…"
+    text = str(value)
+    if isinstance(value, Path) or len(text) < 200:
+        return text
+    return text[:200] + "…"

@@ -23,7 +23,8 @@ _FIRST_POLL_SECONDS = 3.0  # a deployment is there once its first worker has pol
 
 async def follow(client: Callable[[], Client], deployment: str, build: str) -> None:
     """Polls the routing for the worker's lifetime, always with its current client."""
-    logged, served = "", False
+    logged = ""
+    served = False
     pause = _FIRST_POLL_SECONDS
     while True:
         await asyncio.sleep(pause)
@@ -35,10 +36,13 @@ async def follow(client: Callable[[], Client], deployment: str, build: str) -> N
                 return
             if error.status == RPCStatusCode.NOT_FOUND:
                 continue
-            level, message = logging.WARNING, "Temporal does not report which worker version is current just now"
+            level = logging.WARNING
+            message = "Temporal does not report which worker version is current just now"
         if message != logged:
             _log.log(level, "%s", message)
-            logged, served = message, served or level == logging.INFO
+            logged = message
+            if level == logging.INFO:
+                served = True
         pause = _POLL_SECONDS
 
 

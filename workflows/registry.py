@@ -47,3 +47,13 @@ REGISTRY = Registry(
 def with_planes(namespaces: Collection[str]) -> Registry:
     """Returns a registry that also serves the ControlPlanes of these namespaces."""
     return Registry(*REGISTRY.workflows, ControlPlaneWorkflow, only_in={ControlPlaneWorkflow.kind.name: namespaces})
+
+
+def served_kinds(plane_namespaces: Collection[str] | None, *, rotations: bool) -> Registry:
+    """Returns the registry of a program.
+
+    plane_namespaces  the namespaces whose ControlPlanes are served. With None, the registry lacks that kind
+    rotations         False leaves CredentialRotations to CobaltCore
+    """
+    registry = REGISTRY if plane_namespaces is None else with_planes(plane_namespaces)
+    return registry if rotations else registry.leaving(CredentialRotation.kind.resource)

@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 from activities.clients.kube.cluster import Object
 from watcher import changes, metrics
-from watcher.events.mapping import EventSource, keystone_of, nested_secrets, references_of, wants_us
+from watcher.events.mapping import EventSource, keystone_of, needs_run, nested_secrets, references_of
 from watcher.events.snapshots import Name, Snapshot, is_routine
 from watcher.index.orders import Index
 from watcher.index.tally import Total
@@ -47,7 +47,7 @@ class _Event(NamedTuple):
     """
 
     key: Name
-    found: Object
+    body: Object
     named: frozenset[OrderRef]
     looked_up: frozenset[OrderRef]
 
@@ -55,8 +55,8 @@ class _Event(NamedTuple):
 class EventHandler:
     """The listener for one kind on one cluster.
 
-    enqueue  called with the orders that an event affects
-    cold     called once, after the first list of orders, with the unconverged ones
+    enqueue        is called with the orders that an event affects
+    on_first_list  is called once, after the first list of orders, with the unconverged ones
     """
 
     def __init__(
@@ -65,28 +65,28 @@ class EventHandler:
         cluster: str,
         index: Index,
         enqueue: Enqueue,
-        cold: Callable[[Sequence[OrderRef]], None],
+        on_first_list: Callable[[Sequence[OrderRef]], None],
     ) -> None:
         self._source = source
         self._cluster = cluster
         self._index = index
         self._enqueue = enqueue
-        self._cold = cold
-        self._known: dict[Name, Snapshot] = {}
+        self._on_first_list = on_first_list
+        self._snapshots: dict[Name, Snapshot] = {}
         self._first = True
         self._present: set[Name] = set()
         self._changed: set[OrderRef] = set()
-        self._unfinished: set[OrderRef] = set()
+        self._unconverged: set[OrderRef] = set()
 
     @property
     def remembered(self) -> int:
         """The number of snapshots."""
-        return len(self._known)
+        return len(self._snapshots)
 
     def orphans(self, listed: Callable[[OrderRef], bool]) -> int:
-        """Counts the objects whose orders are all gone. An order counts as gone only if `listed` is true for it."""
+        """Counts the objects whose orders are all gone. `listed` is True for an order whose absence is certain."""
         count = 0
-        for key, snapshot in self._known.items():
+        for key, snapshot in self._snapshots.items():
             if any(ref not in self._index for ref in snapshot.orders):
                 orders = self._concerned(key, snapshot.orders)
                 if orders and all(listed(ref) and ref not in self._index for ref in orders):
@@ -94,100 +94,117 @@ class EventHandler:
         return count
 
     def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        """Collects changes until a list completes, because a restarted list would not detect them again."""
+        """Handles one page of a list. The changes are enqueued after the last page, because a list can restart."""
         if begins:
             self._present = set()
         for event in filter(None, map(self._parsed, items)):
             self._present.add(event.key)
-            self._changed |= self._seen(event)
-            if self._first and self._source.is_order and not changes.converged(event.found):
-                self._unfinished |= event.named
+            self._changed |= self._handle_present(event)
+            if self._first and self._source.is_order and not changes.converged(event.body):
+                self._unconverged |= event.named
         if not ends:
             return
-        for namespace, name in self._known.keys() - self._present:
+        for namespace, name in self._snapshots.keys() - self._present:
             if vanished := self._parsed({"metadata": {"namespace": namespace, "name": name}}):
-                self._changed |= self._gone(vanished)
-        first, changed, unfinished = self._first, self._changed, self._unfinished
-        self._first, self._changed, self._unfinished, self._present = False, set(), set(), set()
-        if not first:
+                self._changed |= self._handle_gone(vanished)
+        self._finish_list()
+
+    def _finish_list(self) -> None:
+        was_first = self._first
+        changed = self._changed
+        unconverged = self._unconverged & changed
+        self._first = False
+        self._changed = set()
+        self._unconverged = set()
+        self._present = set()
+        if not was_first:
             self._enqueue(changed)
         elif self._source.is_order:
-            self._cold(_sorted(unfinished & changed))
+            self._on_first_list(_sorted(unconverged))
 
-    def on_event(self, type_: str, found: Object) -> None:
-        event = self._parsed(found)
+    def on_event(self, type_: str, body: Object) -> None:
+        event = self._parsed(body)
         if event is None:
             return
         if type_ == "DELETED":
             # The last event of a forced deletion lacks the timestamp.
-            terminating = {**found, "metadata": {**found["metadata"], "deletionTimestamp": True}}
+            terminating = {**body, "metadata": {**body["metadata"], "deletionTimestamp": True}}
             event = self._parsed(terminating) or event
-            self._enqueue(self._gone(event), irrelevant_when_ready=self._source.irrelevant_when_ready(terminating))
+            self._enqueue(
+                self._handle_gone(event), irrelevant_when_ready=self._source.irrelevant_when_ready(terminating)
+            )
             return
-        before = self._known.get(event.key)
-        orders = self._seen(event)
-        if is_routine(type_, found, before, self._known.get(event.key)) and not self._undeclared(event):
+        before = self._snapshots.get(event.key)
+        orders = self._handle_present(event)
+        # A routine event, such as a status that turns healthy, may be dropped later if the order is Ready by then.
+        if is_routine(type_, body, before, self._snapshots.get(event.key)) and not self._is_undeclared(event):
             origin = (self._source.kind, self._cluster, *event.key)
-            self._enqueue(orders, irrelevant_when_ready=self._source.irrelevant_when_ready(found), origin=origin)
+            self._enqueue(orders, irrelevant_when_ready=self._source.irrelevant_when_ready(body), origin=origin)
         else:
             self._enqueue(orders)
-        if waiting := self._orders(event.key, lambda: self._source.awaited_by(self._cluster, found, self._index)):
+        if waiting := self._orders(event.key, lambda: self._source.awaited_by(self._cluster, body, self._index)):
             self._enqueue(waiting)
 
-    def remember(self, found: Object) -> None:
+    def remember(self, body: Object) -> None:
         """Records an object without signalling, unless an event has brought it meanwhile."""
-        if (event := self._parsed(found)) is not None and event.key not in self._known:
+        event = self._parsed(body)
+        if event is not None and event.key not in self._snapshots:
             self._remember(event)
 
     def close(self) -> None:
         """Takes the snapshots out of the index's tally when the stream ends."""
-        for key in list(self._known):
+        for key in list(self._snapshots):
             self._forget(key)
 
-    def _parsed(self, found: Any) -> _Event | None:
-        """None for an object without a name."""
-        key = _unless_malformed(lambda: _name_of(found))
+    def _parsed(self, body: Any) -> _Event | None:
+        """Finds the orders that the object concerns. Returns None for an object without a name."""
+        key = _unless_malformed(lambda: _name_of(body))
         if key is None:
             self._unreadable(None)
             return None
-        named = self._orders(key, lambda: self._source.names(self._cluster, found))
-        looked_up = self._orders(key, lambda: self._source.looked_up(self._cluster, found, self._index))
-        return _Event(key, found, _SHARED.setdefault(tuple(named), named), looked_up)
+        named = self._orders(key, lambda: self._source.names(self._cluster, body))
+        looked_up = self._orders(key, lambda: self._source.looked_up(self._cluster, body, self._index))
+        return _Event(key, body, _SHARED.setdefault(tuple(named), named), looked_up)
 
-    def _seen(self, event: _Event) -> set[OrderRef]:
+    def _handle_present(self, event: _Event) -> set[OrderRef]:
         """Records the object and returns the affected orders. A malformed object is logged and skipped."""
         orders = _unless_malformed(lambda: self._record(event))
         return self._unreadable(event.key) if orders is None else orders
 
     def _record(self, event: _Event) -> set[OrderRef]:
         """Updates the snapshot. If the object moved between orders, the result includes the previous ones."""
-        key, found, before = event.key, event.found, self._known.get(event.key)
+        key = event.key
+        body = event.body
+        before = self._snapshots.get(event.key)
         former = before.orders if before else frozenset()
         is_kept = self._source.kept(key[1]) or self._index.is_named((self._source.kind, self._cluster, *key))
-        if not (event.named or event.looked_up or is_kept):
+        if not (event.named or event.looked_up or is_kept):  # the object concerns no order, or no longer does
             self._forget(key)
-            for ref in former if self._source.is_order else ():  # it is no longer served
-                self._drop(ref)
+            if self._source.is_order:  # it is no longer served
+                for ref in former:
+                    self._drop(ref)
             return self._count("news" if before else "foreign", self._concerned(key, former))
-        now = self._remember(event)
+        snapshot = self._remember(event)
         if self._source.is_order:
             self._index_order(event)
-        if before is not None and before.facts == now.facts and not now.lost_ours(before):
+        if before is not None and before.facts == snapshot.facts and not snapshot.lost_our_marks(before):
             return self._count("unchanged")
         if self._source.is_plane:
-            self._index.place(key, _unless_malformed(lambda: keystone_of(found)))
-            self._index.refer(key, _unless_malformed(lambda: references_of(found, self._index.registry)) or frozenset())
-            return self._count("news", self._index.edit(key, found))
+            self._index.record_keystone(key, _unless_malformed(lambda: keystone_of(body)))
+            self._index.record_named(
+                key, _unless_malformed(lambda: references_of(body, self._index.registry)) or frozenset()
+            )
+            return self._count("news", self._index.record_plane(key, body))
         if self._source.is_followed:
-            self._nest(key, found)
-        just_created = before is None and self._source.is_child and changes.without_status(found)
-        if just_created and not self._undeclared(event):
+            self._nest(key, body)
+        just_created = before is None and self._source.is_child and changes.without_status(body)
+        if just_created and not self._is_undeclared(event):
             orders = event.looked_up - event.named  # the order that created it needs no signal
             return self._count("news" if orders else "unspoken", orders)
         orders = self._concerned(key, event.named | former) | event.looked_up
         return self._count("news" if orders else "foreign", orders)
 
-    def _gone(self, event: _Event) -> set[OrderRef]:
+    def _handle_gone(self, event: _Event) -> set[OrderRef]:
         before = self._forget(event.key)
         if self._source.is_plane:
             self._index.drop_plane(event.key)
@@ -202,87 +219,93 @@ class EventHandler:
         return self._count("deleted" if orders else "foreign", orders)
 
     def _remember(self, event: _Event) -> Snapshot:
-        key, found = event.key, event.found
-        now = Snapshot(
-            facts=changes.digest(self._source.facts(found)),
-            written=changes.digest(changes.written(found)),
-            ids=changes.ids(found),
+        key = event.key
+        body = event.body
+        is_live_order = self._source.is_order and changes.not_deleted(body)
+        snapshot = Snapshot(
+            facts=changes.digest(self._source.facts(body)),
+            written=changes.digest(changes.written(body)),
+            ids=changes.ids(body),
             orders=event.named,
-            ours=changes.ours(found) if self._source.is_order and changes.not_deleted(found) else (),
-            unnamed=changes.unnamed(found),
+            our_marks=changes.our_marks(body) if is_live_order else (),
+            unnamed=changes.unnamed(body),
         )
-        before = self._known.get(key)
-        if before is None or (before.number, before.orders) != (now.number, now.orders):
+        before = self._snapshots.get(key)
+        if before is None or (before.fingerprint_part, before.orders) != (snapshot.fingerprint_part, snapshot.orders):
             self._forget(key)
-            self._index.tally.add(now.orders or [(self._cluster, *key)], Total(1, now.number, changes.version(found)))
-        self._known[key] = now
-        return now
+            self._index.tally.add(
+                snapshot.orders or [(self._cluster, *key)], Total(1, snapshot.fingerprint_part, changes.version(body))
+            )
+        self._snapshots[key] = snapshot
+        return snapshot
 
     def _forget(self, key: Name) -> Snapshot | None:
-        if before := self._known.pop(key, None):
-            self._index.tally.add(before.orders or [(self._cluster, *key)], Total(-1, -before.number))
+        if before := self._snapshots.pop(key, None):
+            self._index.tally.add(before.orders or [(self._cluster, *key)], Total(-1, -before.fingerprint_part))
         return before
 
-    def _nest(self, key: Name, found: Object) -> None:
+    def _nest(self, key: Name, body: Object) -> None:
         followed = (self._source.kind, self._cluster, *key)
-        secrets = _unless_malformed(lambda: nested_secrets(followed, found, self._index.registry))
-        self._index.nest(followed, secrets or frozenset())
+        secrets = _unless_malformed(lambda: nested_secrets(followed, body, self._index.registry))
+        self._index.record_nested(followed, secrets or frozenset())
 
     def _index_order(self, event: _Event) -> None:
-        found = event.found
+        body = event.body
         for ref in event.named:
-            if wants_us(self._source.kind, found):
-                self._report_refused_login(ref, found)
+            if needs_run(self._source.kind, body):
+                self._report_refused_login(ref, body)
                 self._index.put(
                     ref,
-                    plane_of(found),
-                    uid=str(found["metadata"].get("uid") or ""),
-                    ready=changes.converged(found),
-                    unreported=changes.unreported(found),
-                    keeps=_unless_malformed(partial(self._source.keeps, ref, found)),
-                    unmet=changes.unmet(found),
-                    cites=self._cites(ref, found),
+                    plane_of(body),
+                    uid=str(body["metadata"].get("uid") or ""),
+                    ready=changes.converged(body),
+                    unreported=changes.unreported(body),
+                    keeps=_unless_malformed(partial(self._source.keeps, ref, body)),
+                    unmet=changes.unmet_reasons(body),
+                    cites=self._cites(ref, body),
                 )
-                self._index.statistics.put(ref, found)
+                self._index.statistics.put(ref, body)
             else:
                 self._drop(ref)
-            self._link(ref, found)  # even an order that is not served holds its targets until it is gone
+            self._link(ref, body)  # even an order that is not served holds its targets until it is gone
 
-    def _cites(self, ref: OrderRef, found: Object) -> frozenset[str]:
-        if not changes.not_deleted(found):
+    def _cites(self, ref: OrderRef, body: Object) -> frozenset[str]:
+        if not changes.not_deleted(body):
             return frozenset()  # a teardown does not refresh the message
         cites = self._index.registry[ref.kind].identity.cites
-        return _unless_malformed(lambda: cites(found.get("status") or {})) or frozenset()
+        return _unless_malformed(lambda: cites(body.get("status") or {})) or frozenset()
 
-    def _report_refused_login(self, ref: OrderRef, found: Object) -> None:
+    def _report_refused_login(self, ref: OrderRef, body: Object) -> None:
         """Enqueues a served plane when one of its orders begins to report a refused login, so that it is probed."""
         refused = korc.AUTHENTICATION_FAILED
-        if refused in changes.unmet(found) and not self._index.reports(ref, refused):
-            namespace, name = plane_of(found)
+        if refused in changes.unmet_reasons(body) and not self._index.reports(ref, refused):
+            namespace, name = plane_of(body)
             plane = OrderRef(kind=CONTROL_PLANE.kind, cluster="", namespace=namespace, name=name)
             if self._index.is_ready(plane) and plane != ref:
                 self._enqueue([plane])
 
     def _drop(self, ref: OrderRef) -> None:
-        """Also enqueues the plane's orders whose name is taken, because this order has released its claims."""
-        plane, colliding = self._index.plane(ref), self._index.waiting(Awaited.NAME)
+        """Removes an order from the index. Its claims are released, so orders with a collision are enqueued."""
+        plane = self._index.plane(ref)
+        colliding = self._index.waiting(Awaited.NAME)
         self._index.drop(ref)
         if others := [other for other in colliding - {ref} if self._index.plane(other) == plane]:
             self._enqueue(others)
 
-    def _link(self, ref: OrderRef, found: Object | None) -> None:
-        """Enqueues the orders at the other end of this order's references. A first list enqueues all orders anyway."""
-        if (others := self._index.links.update(ref, found)) and not self._first:
+    def _link(self, ref: OrderRef, body: Object | None) -> None:
+        """Records this order's references, and enqueues the orders at their other end if they have changed."""
+        others = self._index.links.update(ref, body)
+        if others and not self._first:
             self._enqueue(others)
 
-    def _undeclared(self, event: _Event) -> bool:
+    def _is_undeclared(self, event: _Event) -> bool:
         """True for a live child that its order does not declare. A reconciliation must remove it."""
-        if not self._source.is_child or not changes.not_deleted(event.found):
+        if not self._source.is_child or not changes.not_deleted(event.body):
             return False
         return not all(self._index.declares(ref, event.key[1]) for ref in event.named)
 
     def _concerned(self, key: Name, named: Iterable[OrderRef]) -> frozenset[OrderRef]:
-        """The named orders that can have children in the object's namespace, according to the index."""
+        """Returns those of the named orders that can have children in the object's namespace."""
         place = self._cluster, key[0]
         return frozenset(ref for ref in named if self._source.near(ref, place, self._index))
 
@@ -296,20 +319,21 @@ class EventHandler:
         return self._count("unreadable")
 
     def _count(self, outcome: str, orders: Iterable[OrderRef] = ()) -> set[OrderRef]:
+        """Counts the event in the metrics under this outcome, and returns the orders."""
         metrics.EVENTS.add(1, {"kind": self._source.kind.kind, "outcome": outcome})
         return set(orders)
 
 
 def _unless_malformed(read: Callable[[], T]) -> T | None:
-    """The result, or None if the object does not have the expected shape. The input is not trusted."""
+    """Returns the result of `read`, or None if the object has an unexpected shape. The input is not trusted."""
     try:
         return read()
     except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
         return None
 
 
-def _name_of(found: Object) -> Name:
-    meta = found["metadata"]
+def _name_of(body: Object) -> Name:
+    meta = body["metadata"]
     return sys.intern(str(meta.get("namespace") or "")), str(meta["name"])
 
 

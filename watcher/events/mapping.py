@@ -54,12 +54,12 @@ def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
 
 
 def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
-    """Databases of orders are where a plane has its Keystone."""
+    """True in a namespace in which a plane has its Keystone. The Databases of orders are there."""
     return index.has_keystone(*place)
 
 
 def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
-    """The default for kinds whose children have fixed names."""
+    """Returns None, which means that no child counts as undeclared."""
     return None
 
 
@@ -105,21 +105,21 @@ class EventSource:
         return self.kind == CONTROL_PLANE and not self.is_order
 
 
-def itself(kind: Kind, serves: Callable[[Object], bool] = lambda _found: True) -> Mapper:
+def itself(kind: Kind, serves: Callable[[Object], bool] = lambda _body: True) -> Mapper:
     """Maps an order to itself, and an object of the kind that this program does not serve to nothing."""
 
-    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
-        if serves(found):
-            yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(found), name=found["metadata"]["name"])
+    def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
+        if serves(body):
+            yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(body), name=body["metadata"]["name"])
 
     return orders
 
 
 def either(*mappings: Mapper) -> Mapper:
-    """The union of these mappings."""
+    """Returns a mapping to the orders of all these mappings."""
 
-    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
-        return (ref for mapping in mappings for ref in mapping(cluster, found))
+    def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
+        return (ref for mapping in mappings for ref in mapping(cluster, body))
 
     return orders
 
@@ -131,69 +131,76 @@ def by_labels(kind: Kind, *, at_home: bool = False) -> Mapper:
     kind is served only on the management cluster and has no cluster label.
     """
 
-    def orders(_: str, found: Object) -> Iterable[OrderRef]:
-        if ref := order_named(kind.kind, found["metadata"].get("labels") or {}, at_home=at_home):
+    def orders(_: str, body: Object) -> Iterable[OrderRef]:
+        if ref := order_named(kind.kind, body["metadata"].get("labels") or {}, at_home=at_home):
             yield ref
 
     return orders
 
 
-def at_home(mapping: Mapper) -> Mapper:
+def on_management(mapping: Mapper) -> Mapper:
     """Limits a mapping to the management cluster, because tenants can write any label on a target cluster."""
 
-    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
-        return () if cluster else mapping(cluster, found)
+    def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
+        return () if cluster else mapping(cluster, body)
 
     return orders
 
 
-def keystone_of(found: Object) -> Place:
-    """Where a plane has its Keystone."""
-    keystone = ((found.get("spec") or {}).get("services") or {}).get("keystone") or {}
+def keystone_of(body: Object) -> Place:
+    """Returns the cluster and the namespace of a plane's Keystone."""
+    keystone = ((body.get("spec") or {}).get("services") or {}).get("keystone") or {}
     cluster = (keystone.get("targetClusterRef") or {}).get("name") or ""
-    return cluster, (keystone.get("namespace") or {}).get("name") or _namespace(found)
+    return cluster, (keystone.get("namespace") or {}).get("name") or _namespace(body)
 
 
 def by_owner(kind: Kind) -> Mapper:
     """Maps a child to the order in its controller owner reference, in any API version."""
 
-    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
-        for owner in found["metadata"].get("ownerReferences") or ():
+    def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
+        for owner in body["metadata"].get("ownerReferences") or ():
             group, slash, _ = owner["apiVersion"].partition("/")
-            if slash and group == kind.group and owner["kind"] == kind.kind and owner.get("controller") is True:
-                yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(found), name=owner["name"])
+            is_of_kind = bool(slash) and group == kind.group and owner["kind"] == kind.kind
+            if is_of_kind and owner.get("controller") is True:
+                yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(body), name=owner["name"])
 
     return orders
 
 
-def by_plane(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
-    """A plane concerns every order that names it, wherever the order lives."""
-    return index.of_plane((_namespace(found), found["metadata"]["name"]))
+def by_plane(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    """Maps a plane to every order that names it, on any cluster."""
+    return index.of_plane((_namespace(body), body["metadata"]["name"]))
 
 
-def awaiting_store(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
-    """The orders that wait for this store, once it is Ready."""
-    if not changes.delivered(found):
+def awaiting_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    """Maps a secret store that is Ready to the orders that wait for it."""
+    if not changes.delivered(body):
         return
     for ref in index.waiting(Awaited.STORE):
-        views = index.planes.get(index.plane(ref) or ("", ""))
-        if views is None or views.plane.store_ref["name"] != found["metadata"]["name"]:
+        plane = index.plane(ref)
+        views = index.planes.get(plane) if plane else None
+        if views is None or views.plane.store_ref["name"] != body["metadata"]["name"]:
             continue
-        if _namespace(found) in ("", ref.namespace, views.plane.namespace):
+        if _namespace(body) in ("", ref.namespace, views.plane.namespace):
             yield ref
 
 
-def awaiting_certificate(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
-    """The orders that cannot reach OpenBao, if this Secret is their plane's client certificate."""
-    if cluster or found["metadata"]["name"] != CLIENT:
+def awaiting_certificate(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    """Maps the Secret of a plane's client certificate to the orders that wait for it to reach OpenBao."""
+    if cluster or body["metadata"]["name"] != CLIENT:
         return ()
     waiting = index.waiting(Awaited.CLIENT_CERTIFICATE)
-    return (ref for ref in waiting if (plane := index.plane(ref)) and plane[0] == _namespace(found))
+    return (ref for ref in waiting if _plane_namespace(ref, index) == _namespace(body))
 
 
-def citing_deleted(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
-    """The orders whose status names this object's resource, once the object is being deleted."""
-    return () if changes.not_deleted(found) else index.citing(changes.ids(found)[0])
+def _plane_namespace(ref: OrderRef, index: Index) -> str | None:
+    plane = index.plane(ref)
+    return plane[0] if plane else None
+
+
+def citing_deleted(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    """Maps a K-ORC object that is being deleted to the orders whose status names its Keystone id."""
+    return () if changes.not_deleted(body) else index.citing(changes.ids(body)[0])
 
 
 def has_consumer_name(name: str) -> bool:
@@ -204,24 +211,28 @@ def has_consumer_name(name: str) -> bool:
 def by_reference(kind: Kind) -> Lookup:
     """Maps an object to the orders of all planes that name it in their spec."""
 
-    def orders(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
-        return index.built_from((kind, cluster, _namespace(found), found["metadata"]["name"]))
+    def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+        return index.built_from((kind, cluster, _namespace(body), body["metadata"]["name"]))
 
     return orders
 
 
 def by_store(kind: Kind) -> Lookup:
-    """Like `by_reference`. A deleted store in another namespace concerns the services there, and its served plane."""
+    """Maps a secret store to the orders of the planes that name it.
+
+    A plane's store also has a copy in each namespace that registers services. The deletion of a copy concerns the
+    KeystoneServices there, and the plane itself if we serve it, because it creates the copies.
+    """
     named = by_reference(kind)
 
-    def orders(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
-        yield from named(cluster, found, index)
-        if kind != SECRET_STORE or changes.not_deleted(found):
+    def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+        yield from named(cluster, body, index)
+        if kind != SECRET_STORE or changes.not_deleted(body):
             return
-        store = {"kind": kind.kind, "name": found["metadata"]["name"]}
+        store = {"kind": kind.kind, "name": body["metadata"]["name"]}
         for plane, views in index.planes.items():
             if views.plane.store_ref == store:
-                yield from (ref for ref in index.of_plane(plane) if _uses_store_in(ref, found))
+                yield from (ref for ref in index.of_plane(plane) if _uses_store_in(ref, body))
 
     return orders
 
@@ -235,31 +246,33 @@ def _uses_store_in(ref: OrderRef, store: Object) -> bool:
 
 def of_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
     """Limits a lookup to the orders of these kinds."""
-    return lambda cluster, found, index: (ref for ref in lookup(cluster, found, index) if ref.kind in names)
+    return lambda cluster, body, index: (ref for ref in lookup(cluster, body, index) if ref.kind in names)
 
 
-def references_of(found: Object, registry: Registry) -> frozenset[Dependency]:
-    """The objects that a plane names and its orders depend on: the store, and what the kinds read or follow."""
-    plane = ControlPlane.model_validate({**found, "spec": without_consents(found.get("spec") or {})})
+def references_of(body: Object, registry: Registry) -> frozenset[Dependency]:
+    """Returns the objects that a plane names and its orders depend on: its store, Secrets and servers."""
+    plane = ControlPlane.model_validate({**body, "spec": without_consents(body.get("spec") or {})})
     named: set[Dependency] = set()
     if store := STORE_KINDS.get(plane.store_ref["kind"]):
         named.add((store, "", plane.namespace if store == SECRET_STORE else "", plane.store_ref["name"]))
     for kind in registry:
-        for resource, locate in ({SECRET: kind.plane.secrets, **kind.plane.follows} if kind.plane else {}).items():
+        if kind.plane is None:
+            continue
+        for resource, locate in {SECRET: kind.plane.secrets, **kind.plane.follows}.items():
             named.update((resource, *location) for location in locate(plane))
     return frozenset(named)
 
 
-def nested_secrets(followed: Dependency, found: Object, registry: Registry) -> frozenset[Dependency]:
-    """The Secrets that a followed object names, in its own namespace."""
+def nested_secrets(followed: Dependency, body: Object, registry: Registry) -> frozenset[Dependency]:
+    """Returns the Secrets that the spec of a server, such as a MariaDB, names in its own namespace."""
     resource, cluster, namespace, _ = followed
     readers = [kind.plane.nested[resource] for kind in registry if kind.plane and resource in kind.plane.nested]
-    return frozenset((SECRET, cluster, namespace, name) for read in readers for name in read(found.get("spec") or {}))
+    return frozenset((SECRET, cluster, namespace, name) for read in readers for name in read(body.get("spec") or {}))
 
 
-def by_nested_secret(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
-    """Maps a Secret to the orders that follow an object which names it."""
-    for followed in index.naming((SECRET, cluster, _namespace(found), found["metadata"]["name"])):
+def by_nested_secret(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    """Maps a Secret that a server's spec names to the orders that use that server."""
+    for followed in index.naming((SECRET, cluster, _namespace(body), body["metadata"]["name"])):
         for ref in index.built_from(followed):
             use = index.registry[ref.kind].plane
             if use is not None and followed[0] in use.nested:
@@ -267,28 +280,30 @@ def by_nested_secret(cluster: str, found: Object, index: Index) -> Iterable[Orde
 
 
 def by_secret_name(delivering: Sequence[str]) -> Lookup:
-    """An unlabelled Secret concerns the orders that deliver under its name, and those whose plane names it."""
+    """Maps a Secret without labels to the orders that deliver under its name, and those whose plane names it."""
 
-    def orders(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
-        name = found["metadata"]["name"]
-        for kind in delivering if has_consumer_name(name) else ():
-            ref = OrderRef(kind=kind, cluster=cluster, namespace=_namespace(found), name=name.removesuffix(_CONSUMER))
-            if ref in index:
-                yield ref
-        yield from by_reference(SECRET)(cluster, found, index)
-        yield from by_nested_secret(cluster, found, index)
+    def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+        name = body["metadata"]["name"]
+        if has_consumer_name(name):
+            order_name = name.removesuffix(_CONSUMER)
+            for kind in delivering:
+                ref = OrderRef(kind=kind, cluster=cluster, namespace=_namespace(body), name=order_name)
+                if ref in index:
+                    yield ref
+        yield from by_reference(SECRET)(cluster, body, index)
+        yield from by_nested_secret(cluster, body, index)
 
     return orders
 
 
-def wants_us(kind: Kind, found: Object) -> bool:
+def needs_run(kind: Kind, body: Object) -> bool:
     """True if a run may be started for the order. False if it is terminating without our finalizer."""
-    meta = found["metadata"]
+    meta = body["metadata"]
     return not meta.get("deletionTimestamp") or finalizer(kind.kind) in (meta.get("finalizers") or ())
 
 
 _CONSUMER = "-credentials"
 
 
-def _namespace(found: Object) -> str:
-    return found["metadata"].get("namespace") or ""
+def _namespace(body: Object) -> str:
+    return body["metadata"].get("namespace") or ""

@@ -24,7 +24,8 @@ async def remember_named_secrets(index: Index, streams: Callable[[], Sequence[St
     while True:
         await index.named_changed.wait()
         index.named_changed.clear()
-        known, new = index.named, index.named - known
+        new = index.named - known
+        known = index.named
         for kind, cluster, namespace, name in new:
             for stream in streams():
                 covers = stream.cluster.name == cluster and stream.namespace in (None, namespace)
@@ -40,5 +41,5 @@ async def _remember(stream: Stream, handler: EventHandler, namespace: str, name:
     except ClusterError as error:
         _log.debug("Secret %s/%s stays out of the checkpoint: %s", namespace, name, error)
         return
-    for found in listed["items"]:
-        handler.remember(found)
+    for body in listed["items"]:
+        handler.remember(body)

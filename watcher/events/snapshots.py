@@ -1,4 +1,4 @@
-"""What the watcher keeps of each object, and which events are part of an object's ordinary life."""
+"""Keeps a few digests of each object, and tells routine events from those that always need a signal."""
 
 from __future__ import annotations
 
@@ -14,44 +14,44 @@ Name = tuple[str, str]
 
 
 class Snapshot(NamedTuple):
-    """The stored state of one object.
+    """What the watcher keeps of one object.
 
-    facts    digest of the fields that count as a change
-    written  digest of the fields that its author writes
-    ids      its Keystone ids
-    orders   the orders that it names
-    ours     for an order, whether it has our finalizer and conditions
-    unnamed  a User or Service that has yet to get its name
+    facts      a digest of the fields that count as a change
+    written    a digest of the fields that its author writes
+    ids        its Keystone ids
+    orders     the orders that it names
+    our_marks  for an order, whether it has our finalizer, and whether it has conditions
+    unnamed    it is a K-ORC User or Service that has yet to get its real name
     """
 
     facts: bytes
     written: bytes
     ids: tuple[str, ...]
     orders: frozenset[OrderRef]
-    ours: tuple[bool, ...] = ()
+    our_marks: tuple[bool, ...] = ()
     unnamed: bool = False
 
     @property
-    def number(self) -> int:
-        """Its share of an order's fingerprint."""
-        return int.from_bytes(self.facts[:7]) + sum(self.ours)
+    def fingerprint_part(self) -> int:
+        """A number that changes with the object. Their sum over an order's objects goes into the checkpoint."""
+        return int.from_bytes(self.facts[:7]) + sum(self.our_marks)
 
-    def lost_ours(self, before: Snapshot) -> bool:
+    def lost_our_marks(self, before: Snapshot) -> bool:
         """True if our finalizer or the conditions were removed."""
-        return any(had and not has for had, has in zip(before.ours, self.ours, strict=False))
+        return any(had and not has for had, has in zip(before.our_marks, self.our_marks, strict=False))
 
 
-def is_routine(type_: str, found: Object, before: Snapshot | None, now: Snapshot | None) -> bool:
+def is_routine(type_: str, body: Object, before: Snapshot | None, after: Snapshot | None) -> bool:
     """True for the creation of an object without status, and for a change that only its controller has made."""
     if before is None:
-        return type_ == "ADDED" and changes.without_status(found)
-    if now is None or now.orders != before.orders or now.lost_ours(before):
+        return type_ == "ADDED" and changes.without_status(body)
+    if after is None or after.orders != before.orders or after.lost_our_marks(before):
         return False
     # A resource that was created again is healthy, but its new id breaks the resources that refer to it.
-    if any(former and former != current for former, current in zip(before.ids, now.ids, strict=True)):
+    if any(former and former != current for former, current in zip(before.ids, after.ids, strict=True)):
         return False
-    if now.written == before.written:
+    if after.written == before.written:
         return True
     # Our own write gives a child its real name. `EventSource.irrelevant_when_ready` decides on a deletion.
-    named_by_us = before.unnamed and KEYSTONE_ID in (found["metadata"].get("annotations") or {})
-    return named_by_us or not changes.not_deleted(found)
+    named_by_us = before.unnamed and KEYSTONE_ID in (body["metadata"].get("annotations") or {})
+    return named_by_us or not changes.not_deleted(body)

@@ -22,21 +22,21 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
     kinds.KORC_USER: (changes.user, changes.healthy),
     kinds.PUSH_SECRET: (changes.delivery, changes.delivered),
     kinds.EXTERNAL_SECRET: (changes.delivery, changes.delivered),
-    kinds.VAULT_DYNAMIC_SECRET: (changes.served, changes.not_deleted),
+    kinds.VAULT_DYNAMIC_SECRET: (changes.ready_child, changes.not_deleted),
     kinds.SECRET: (changes.secret, changes.not_deleted),
 }
 """The fields that count as a change, and the test for a healthy child, of kinds that differ from the default."""
 
 
 def sources_of(registry: Registry) -> tuple[EventSource, ...]:
-    """Orders, planes, the objects that planes name, and children."""
+    """Returns one source for each watched kind: orders, planes, the objects that planes name, and children."""
     return (
         *(_orders(registry, kind) for kind in registry),
         EventSource(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
         *(
             EventSource(
                 store,
-                changes.declared,
+                changes.spec_only,
                 looked_up=mapping.by_store(store),
                 awaited_by=mapping.awaiting_store,
                 kept=lambda _: True,
@@ -49,7 +49,8 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
 
 
 def _orders(registry: Registry, kind: OrderKind) -> EventSource:
-    names, keeps = mapping.itself(kind.resource, partial(registry.serves, kind.name)), partial(_keeps, kind)
+    names = mapping.itself(kind.resource, partial(registry.serves, kind.name))
+    keeps = partial(_keeps, kind)
     return EventSource(kind.resource, changes.order, names, on_targets=kind.on_targets, is_order=True, keeps=keeps)
 
 
@@ -59,31 +60,35 @@ def _followed(registry: Registry, resource: Kind) -> EventSource:
     return EventSource(resource, changes.followed, looked_up=lookup, kept=lambda _: True, is_followed=True)
 
 
-def _keeps(kind: OrderKind, ref: OrderRef, found: Object) -> Keeps | None:
-    """The names that a reconciliation would not delete: declared children, and names that no child can have."""
+def _keeps(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | None:
+    """Returns a test for the names that a reconciliation would not delete: declared ones, and those of no child."""
     if kind.identity.keeps is None:
         return None
-    declared = kind.identity.keeps(ref, OrderSeen(spec=found.get("spec") or {}, status=found.get("status") or {}))
+    declared = kind.identity.keeps(ref, OrderSeen(spec=body.get("spec") or {}, status=body.get("status") or {}))
     marks = kind.marks(ref, "")
-    prefix, others = marks.prefix, tuple(name for _, name in marks.also)
+    prefix = marks.prefix
+    others = tuple(name for _, name in marks.also)
     return lambda name: declared(name) or not (name.startswith(prefix) or name in others)
 
 
 def _children(registry: Registry, resource: Kind) -> EventSource:
-    declared = [(kind, each) for kind in registry for each in kind.children if each.resource == resource]
-    default = (changes.child, changes.healthy) if resource.group == KORC_GROUP else (changes.served, changes.delivered)
+    declared = [(kind, children) for kind in registry for children in kind.children if children.resource == resource]
+    default = (
+        (changes.child, changes.healthy) if resource.group == KORC_GROUP else (changes.ready_child, changes.delivered)
+    )
     facts, healthy = _SPECIAL.get(resource, default)
-    keystone = any(each.beside is Beside.KEYSTONE for _, each in declared)
+    beside_keystone = any(children.beside is Beside.KEYSTONE for _, children in declared)
     places = {
-        mapping.beside_keystone if each.beside is Beside.KEYSTONE else mapping.beside_plane_or_order
-        for _, each in declared
+        mapping.beside_keystone if children.beside is Beside.KEYSTONE else mapping.beside_plane_or_order
+        for _, children in declared
     }
+    beside_remote_order = any(kind.on_targets and children.beside is Beside.ORDER for kind, children in declared)
     source = EventSource(
         resource,
         facts,
-        mapping.either(*(one for kind, each in declared for one in _mappings(kind, each))),
+        mapping.either(*(mapper for kind, children in declared for mapper in _mappings(kind, children))),
         near=lambda *where: any(near(*where) for near in places),
-        on_targets=keystone or any(kind.on_targets and each.beside is Beside.ORDER for kind, each in declared),
+        on_targets=beside_keystone or beside_remote_order,
         is_child=True,
         irrelevant_when_ready=healthy,
     )
@@ -101,9 +106,10 @@ def _children(registry: Registry, resource: Kind) -> EventSource:
 
 
 def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapper]:
-    """On a target cluster tenants can write any label, so labels count there only beside Keystone."""
+    """Yields the ways in which these children name their order: by labels, and beside the order by their owner."""
+    # On a target cluster tenants can write any label, so labels count there only beside Keystone.
     labels = mapping.by_labels(kind.resource, at_home=not kind.on_targets)
-    yield labels if children.beside is Beside.KEYSTONE else mapping.at_home(labels)
+    yield labels if children.beside is Beside.KEYSTONE else mapping.on_management(labels)
     if children.beside is Beside.ORDER:
         owner = mapping.by_owner(kind.resource)
-        yield owner if kind.on_targets else mapping.at_home(owner)
+        yield owner if kind.on_targets else mapping.on_management(owner)

@@ -18,7 +18,7 @@ _Order = tuple[str, str, str]
 
 
 class Names:
-    """The orders of target clusters by uid, and the registrations by age."""
+    """Finds the name under which each order of a target cluster is served, by its uid and the registrations' ages."""
 
     def __init__(self) -> None:
         self._registered: dict[str, Registration] = {}
@@ -54,18 +54,18 @@ class Names:
         return [min(self._named[order], key=self._age) for order in served if order in self._named]
 
     def served(self, ref: OrderRef) -> OrderRef:
-        """The order by the name under which it is served."""
+        """Returns the order's reference under the oldest registration that lists it."""
         order = self._uids.get(ref)
         return min(self._named[order], key=self._age) if order else ref
 
     def doubles(self) -> Counter[tuple[str, str]]:
         """Counts the orders served under an older name of their cluster, by (duplicate name, served name)."""
-        found = Counter[tuple[str, str]]()
+        counts = Counter[tuple[str, str]]()
         for named in self._named.values():
             if len(named) > 1:
                 served = min(named, key=self._age)
-                found.update((ref.cluster, served.cluster) for ref in named - {served})
-        return found
+                counts.update((ref.cluster, served.cluster) for ref in named - {served})
+        return counts
 
     def _age(self, ref: OrderRef) -> Registration:
         return self._registered.get(ref.cluster, Registration("", ref.cluster))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from itertools import chain
 from typing import NamedTuple
 
 from activities.clients.kube.cluster import Object
@@ -46,7 +47,7 @@ class Index:
 
     def __init__(self, registry: Registry) -> None:
         self.statistics = OrderStatistics(registry)
-        self.links = References([reference for kind in registry for reference in kind.references])
+        self.links = References(registry.references)
         self.names = Names()
         self.tally = Tally()
         self.planes: dict[Plane, PlaneViews] = {}
@@ -54,7 +55,7 @@ class Index:
         self.registrations: dict[str, bytes] = {}
         """A digest of each watched target cluster's Secret."""
         self.unserved: set[Kind] = set()
-        """The watched kinds that the management cluster lacks."""
+        """The watched kinds whose CRD the management cluster lacks."""
         self.named_changed = asyncio.Event()
         self._waiting: dict[str, set[OrderRef]] = {}
         self._cites: dict[OrderRef, frozenset[str]] = {}
@@ -74,15 +75,17 @@ class Index:
         return len(self._entries)
 
     def waiting(self, dependency: Awaited | Server) -> set[OrderRef]:
-        """The orders that report a reason with which their kind waits for this dependency."""
-        found: set[OrderRef] = set()
+        """Returns the orders whose status shows that they wait for this dependency."""
+        orders: set[OrderRef] = set()
         for kind in self.registry:
-            for reason in kind.plane.awaits.get(dependency, ()) if kind.plane else ():
-                found.update(ref for ref in self._waiting.get(reason, ()) if ref.kind == kind.name)
-        return found
+            if kind.plane is None:
+                continue
+            for reason in kind.plane.awaits.get(dependency, ()):
+                orders.update(ref for ref in self._waiting.get(reason, ()) if ref.kind == kind.name)
+        return orders
 
     def citing(self, id_: str) -> set[OrderRef]:
-        """The orders whose status names this resource of another owner."""
+        """Returns the orders whose status names this Keystone id of another owner's resource."""
         return {ref for ref, ids in self._cites.items() if id_ in ids}
 
     def reports(self, ref: OrderRef, reason: str) -> bool:
@@ -90,27 +93,34 @@ class Index:
         return ref in self._waiting.get(reason, ())
 
     def surroundings(self, ref: OrderRef) -> bytes:
-        """A digest of what a known order depends on, besides itself and its children.
+        """Returns a digest of what a known order depends on, besides itself and its children.
 
         That is its view of the plane, the objects that the plane names, the orders at the other end of its references,
         the registrations of its own and of Keystone's cluster, and the kinds of children that it does without.
         """
-        plane, use = self._entries[ref].plane, self.registry[ref.kind].plane
-        views, followed = self.planes.get(plane), self.registry.followed_kinds
-        named = sum(
-            self.tally.at((cluster, namespace, name)).digest
-            for reference in self._references.get(plane, ())
-            if reference[0] not in followed or (use is not None and reference[0] in use.follows)
-            for _, cluster, namespace, name in (reference, *self._nested.get(reference, ()))
-        )
+        plane = self._entries[ref].plane
+        views = self.planes.get(plane)
+        named = self._digest_of_named(plane, ref.kind)
         clusters = (ref.cluster, self._keystones.get(plane, ("", ""))[0])
         registrations = b"".join(self.registrations.get(name, b"") for name in clusters)
         lacking = "".join(kind.plural for kind in self._lacking(ref.kind))
         view = views.view(ref) if views else b""
         return f"{named} {self.links.digest(ref)} {lacking}".encode() + view + registrations
 
+    def _digest_of_named(self, plane: Plane, kind: str) -> int:
+        """Sums the digests of the objects that the plane names, and of the Secrets that those name in turn."""
+        use = self.registry[kind].plane
+        followed_by_others = set(self.registry.followed_kinds).difference(use.follows if use else ())
+        total = 0
+        for reference in self._references.get(plane, ()):
+            if reference[0] in followed_by_others:
+                continue
+            for _, cluster, namespace, name in (reference, *self._nested.get(reference, ())):
+                total += self.tally.at((cluster, namespace, name)).digest
+        return total
+
     def record_served(self, resource: Kind, served: bool) -> list[OrderRef]:
-        """Records whether the management cluster serves a kind. Returns the orders that have done without it so far."""
+        """Records whether a kind's CRD is installed. If it has just appeared, returns the orders that can use it."""
         if not served:
             self.unserved.add(resource)
             return []
@@ -119,25 +129,29 @@ class Index:
         return [ref for kind in kinds for ref in self.of_kind(kind)]
 
     def _lacking(self, kind: str) -> list[Kind]:
-        """The unserved kinds of an order's optional children beside the plane, such as K-ORC's Region."""
-        optional = (each for each in self.registry[kind].children if each.optional and each.beside is Beside.PLANE)
-        return [each.resource for each in optional if each.resource in self.unserved]
+        """Returns the kinds of an order's optional children whose CRD is missing, such as K-ORC's Region."""
+        return [
+            children.resource
+            for children in self.registry[kind].children
+            if children.optional and children.beside is Beside.PLANE and children.resource in self.unserved
+        ]
 
-    def edit(self, plane: Plane, found: Object) -> frozenset[OrderRef]:
+    def record_plane(self, plane: Plane, body: Object) -> frozenset[OrderRef]:
         """Records a new version of a plane, and returns the orders that it changes."""
         before = self.planes.pop(plane, None)
         try:
-            now = self.planes[plane] = PlaneViews(found, self.registry)
+            after = PlaneViews(body, self.registry)
         except ValueError:
-            return self.of_plane(plane)
-        return now.changed(before, self.of_plane(plane)) if before else self.of_plane(plane)
+            return self.of_plane(plane)  # a malformed plane may concern any of its orders
+        self.planes[plane] = after
+        return after.changed(before, self.of_plane(plane)) if before else self.of_plane(plane)
 
     def of_kind(self, kind: str) -> frozenset[OrderRef]:
-        """The orders of a kind, each by the name under which it is served."""
+        """Returns the orders of a kind, each under the cluster name by which it is served."""
         return frozenset(self.names.served(ref) for ref in self._entries if ref.kind == kind)
 
     def plane(self, ref: OrderRef) -> Plane | None:
-        """The plane that a known order names."""
+        """Returns the plane that the order names, or None if the order is not known."""
         return self._entries[ref].plane if ref in self._entries else None
 
     def tenant(self, ref: OrderRef) -> Tenant:
@@ -168,7 +182,7 @@ class Index:
         unmet: frozenset[str] = frozenset(),
         cites: frozenset[str] = frozenset(),
     ) -> None:
-        self._strike(ref)
+        self._remove_entry(ref)
         if cites:
             self._cites[ref] = cites
         for reason in unmet:
@@ -179,16 +193,16 @@ class Index:
         self._orders_of.setdefault(plane, set()).add(ref)
 
     def with_keystone_on(self, cluster: str) -> frozenset[OrderRef]:
-        """The orders, wherever they are, whose plane has its Keystone on this cluster: their Databases are there."""
+        """Returns the orders, on any cluster, whose plane has its Keystone and databases on this cluster."""
         planes = (plane for plane, (where, _) in self._keystones.items() if where == cluster)
         return frozenset(ref for plane in planes for ref in self.of_plane(plane))
 
     def drop(self, ref: OrderRef) -> None:
-        self._strike(ref)
+        self._remove_entry(ref)
         self.statistics.drop(ref)
         self.links.update(ref, None)
 
-    def _strike(self, ref: OrderRef) -> None:
+    def _remove_entry(self, ref: OrderRef) -> None:
         self.names.drop(ref)
         self._cites.pop(ref, None)
         for reason, orders in list(self._waiting.items()):
@@ -211,24 +225,24 @@ class Index:
 
     def drop_plane(self, plane: Plane) -> None:
         self.planes.pop(plane, None)
-        self.place(plane, None)
-        self.refer(plane, frozenset())
+        self.record_keystone(plane, None)
+        self.record_named(plane, frozenset())
 
-    def place(self, plane: Plane, keystone: Place | None) -> None:
+    def record_keystone(self, plane: Plane, keystone: Place | None) -> None:
         """Records the place of a plane's Keystone, or with None the plane's deletion."""
         self._keystones.pop(plane, None)
         if keystone is not None:
             self._keystones[plane] = keystone
 
-    def refer(self, plane: Plane, references: frozenset[Dependency]) -> None:
+    def record_named(self, plane: Plane, references: frozenset[Dependency]) -> None:
         """Records the objects that a plane names."""
         self._references[plane] = references
         if not references:
             del self._references[plane]
         self.named_changed.set()
 
-    def nest(self, followed: Dependency, secrets: frozenset[Dependency]) -> None:
-        """Records the Secrets that a followed object names."""
+    def record_nested(self, followed: Dependency, secrets: frozenset[Dependency]) -> None:
+        """Records the Secrets that the spec of a server, such as a MariaDB, names."""
         if secrets == self._nested.get(followed, frozenset()):
             return
         self._nested[followed] = secrets
@@ -237,11 +251,11 @@ class Index:
         self.named_changed.set()
 
     def naming(self, secret: Dependency) -> list[Dependency]:
-        """The followed objects that name the Secret."""
+        """Returns the servers whose spec names the Secret."""
         return [followed for followed, secrets in self._nested.items() if secret in secrets]
 
     def built_from(self, reference: Dependency) -> frozenset[OrderRef]:
-        """The orders of all planes that name the object."""
+        """Returns the orders of all planes that name the object."""
         planes = (plane for plane, references in self._references.items() if reference in references)
         return frozenset(ref for plane in planes for ref in self.of_plane(plane))
 
@@ -251,10 +265,11 @@ class Index:
         return frozenset[Dependency]().union(*self._references.values(), *self._nested.values())
 
     def is_named(self, reference: Dependency) -> bool:
-        return any(reference in each for named in (self._references, self._nested) for each in named.values())
+        """True if a plane, or an object that a plane names, names this object."""
+        return any(reference in named for named in chain(self._references.values(), self._nested.values()))
 
     def has_keystone(self, cluster: str, namespace: str) -> bool:
-        """Whether some plane has its Keystone, and so the database that its orders share, in this namespace."""
+        """True if some plane has its Keystone, and so the database that its orders share, in this namespace."""
         return (cluster, namespace) in self._keystones.values()
 
     def of_plane(self, plane: Plane) -> frozenset[OrderRef]:

@@ -23,16 +23,16 @@ from workflows.reconcile.order import OrderRef
 class PlaneViews:
     """One version of a plane. Raises ValueError if the plane is malformed."""
 
-    def __init__(self, found: Object, registry: Registry) -> None:
-        whole = ControlPlane.model_validate(found).lean()
+    def __init__(self, body: Object, registry: Registry) -> None:
+        whole = ControlPlane.model_validate(body).lean()
         self.plane = plane = narrowed(whole, (), ())
         self._registry = registry
         self._allowed = frozenset(whole.spec.korc.service_registrations.allowed_namespaces)
         self._entries: dict[str, list[Object]] = {}
-        for entry in (found.get("spec") or {}).get("namespaceAssignments") or ():
+        for entry in (body.get("spec") or {}).get("namespaceAssignments") or ():
             self._entries.setdefault(entry["namespace"], []).append(entry)
         self._life = (plane.metadata.uid, plane.metadata.deletion_timestamp is None, plane.paused)
-        login = changes.probed_login(found).partition(f" {MISSING_STORES}")[0]
+        login = changes.probed_login(body).partition(f" {MISSING_STORES}")[0]
         self._shared = {
             (kind.name, remote): changes.digest(_shared(plane, kind, login, remote=remote))
             for kind in registry
@@ -41,22 +41,23 @@ class PlaneViews:
         self._views: dict[tuple[str, str, str], bytes] = {}
 
     def view(self, ref: OrderRef) -> bytes:
-        """A digest of the order's view."""
+        """Returns a digest of the part of the plane that this order reads."""
         key = ref.kind, ref.cluster, ref.namespace
         if key not in self._views:
-            self._views[key] = changes.digest([self._life, self._consented(ref)])
+            self._views[key] = changes.digest([self._life, self._facts(ref)])
         return self._views[key]
 
     def changed(self, before: PlaneViews, orders: Iterable[OrderRef]) -> frozenset[OrderRef]:
-        """The orders whose view differs from the earlier version's."""
+        """Returns the orders whose view differs from their view of the earlier version."""
         if (self._life, self._shared, self.plane.spec) == (before._life, before._shared, before.plane.spec):
+            # Only the lists of namespaces differ. Comparing an order's entries is cheaper than building its view.
             orders = (ref for ref in orders if self._listed(ref.namespace) != before._listed(ref.namespace))
         return frozenset(ref for ref in orders if self.view(ref) != before.view(ref))
 
     def _listed(self, namespace: str) -> tuple[list[Object], frozenset[str]]:
         return self._entries.get(namespace, []), self._allowed & {namespace}
 
-    def _consented(self, ref: OrderRef) -> object:
+    def _facts(self, ref: OrderRef) -> object:
         kind = self._registry[ref.kind]
         entries, allowed = self._listed(ref.namespace)
         plane = narrowed(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
@@ -64,20 +65,25 @@ class PlaneViews:
             return refusal.message
         shared = self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster]
         entry = plane.assignment(ref.namespace, ref.cluster)
+        # A kind that would have consent without the entry does not read it.
         needs_entry = kind.consent(ref, plane.key, narrowed(plane, (), allowed)) is not None
         if entry is None or not needs_entry:
             return [shared]
-        reads_roles = kind.plane is not None and kind.plane.reads_roles
-        return [shared, entry.model_dump(exclude=None if reads_roles else {"allowed_roles", "allowed_groups"})]
+        if kind.plane is not None and kind.plane.reads_roles:
+            return [shared, entry.model_dump()]
+        return [shared, entry.model_dump(exclude={"allowed_roles", "allowed_groups"})]
 
 
 def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -> object:
-    """The gates and fields that a kind reads. A `remote` order is not on Keystone's cluster."""
+    """Returns the fields and gates that all orders of a kind read. A `remote` order is not on Keystone's cluster."""
     if kind.plane is None:
         return None
     spec: dict[str, Any] = plane.spec.model_dump()
     spec["services"] = {"keystone": spec["services"]["keystone"]}  # the other services only affect the consent
-    for path in kind.plane.ignores if remote else (*kind.plane.ignores, *kind.plane.remote_only):
+    ignored = kind.plane.ignores
+    if not remote:
+        ignored += kind.plane.remote_only
+    for path in ignored:
         *parents, field = path.split(".")
         part = spec
         for parent in parents:

@@ -1,4 +1,8 @@
-"""Which orders refer to which. A target's status concerns its sources, and a source's existence holds its target."""
+"""Tracks the references between orders.
+
+The source of a reference is signalled when its target's status changes. The target is signalled when a source appears
+or goes, because sources hold its deletion.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,7 @@ class _End(NamedTuple):
 
 
 class References:
-    """The ends that each known order has. `edits` counts their changes."""
+    """An index of both ends of every reference. `edits` counts its changes."""
 
     def __init__(self, references: Sequence[Reference]) -> None:
         self.edits = 0
@@ -29,37 +33,39 @@ class References:
         self._ends: dict[OrderRef, frozenset[tuple[_End, bytes]]] = {}
         self._orders: dict[_End, set[OrderRef]] = {}
 
-    def update(self, ref: OrderRef, found: Object | None) -> set[OrderRef]:
+    def update(self, ref: OrderRef, body: Object | None) -> set[OrderRef]:
         """Records an order, or with None its deletion. Returns the orders at the other end of what changed."""
-        now = frozenset(self._ends_of(ref, found) if found else ())
+        after = frozenset(self._ends_of(ref, body) if body else ())
         before = self._ends.pop(ref, frozenset())
-        self.edits += before != now
+        if before != after:
+            self.edits += 1
         for end, _ in before:
             self._orders[end].discard(ref)
             if not self._orders[end]:
                 del self._orders[end]
-        for end, _ in now:
+        for end, _ in after:
             self._orders.setdefault(end, set()).add(ref)
-        if now:
-            self._ends[ref] = now
-        opposite = (end._replace(is_target=not end.is_target) for end, _ in before ^ now)
+        if after:
+            self._ends[ref] = after
+        opposite = (end._replace(is_target=not end.is_target) for end, _ in before ^ after)
         return {other for end in opposite for other in self._orders.get(end, ())} - {ref}
 
     def digest(self, ref: OrderRef) -> int:
-        """Changes whenever `update` would return the order for another one."""
+        """Returns a number that changes whenever an order at the other end of this order's references does."""
         total = 0
         for end, _ in self._ends.get(ref, ()):
             opposite = end._replace(is_target=not end.is_target)
             for other in self._orders.get(opposite, ()):
-                states = (state for each, state in self._ends[other] if each == opposite)
+                states = (state for other_end, state in self._ends[other] if other_end == opposite)
                 total += sum(zlib.crc32(other.workflow_id.encode() + state) for state in states)
         return total
 
-    def _ends_of(self, ref: OrderRef, found: Object) -> Iterator[tuple[_End, bytes]]:
-        spec, place = found.get("spec") or {}, (ref.cluster, ref.namespace)
+    def _ends_of(self, ref: OrderRef, body: Object) -> Iterator[tuple[_End, bytes]]:
+        spec = body.get("spec") or {}
+        place = (ref.cluster, ref.namespace)
         for reference in self._references:
             if reference.source.kind == ref.kind:
                 yield _End(reference, (*place, *reference.source_key(spec)), False), b""
             if reference.target.kind == ref.kind:
-                state = changes.digest([changes.declared(found), found.get("status")])
+                state = changes.digest([changes.spec_only(body), body.get("status")])
                 yield _End(reference, (*place, *reference.target_key(ref.name, spec)), True), state

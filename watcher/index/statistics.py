@@ -9,7 +9,6 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterable
-from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from activities.clients.kube.cluster import Object
@@ -21,6 +20,7 @@ from workflows.logins import delivery
 from workflows.reconcile import gates, payloads
 from workflows.reconcile.conditions import ALL_READY, NOT_ALL_READY, PAUSED
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.times import parsed
 
 DELETING = "Deleting"
 NOT_OBSERVED = "NotObserved"
@@ -29,10 +29,10 @@ OTHER = "Other"
 
 
 def reasons_of(registry: Registry) -> frozenset[str]:
-    """Every value of the metrics' label `reason`, except `OTHER`."""
+    """Returns every value of the metrics' label `reason`, except `OTHER`."""
     modules = (gates, backup, consumers, delivery, findings, membership, *(kind.reasons for kind in registry))
     declared = (
-        value for each in modules for name, value in vars(each).items() if name.isupper() and isinstance(value, str)
+        value for module in modules for name, value in vars(module).items() if name.isupper() and isinstance(value, str)
     )
     return frozenset(
         {
@@ -69,18 +69,19 @@ class OrderStatistics:
         self._rotations: dict[OrderRef, float] = {}
         self._unfinished: set[OrderRef] = set()
 
-    def put(self, ref: OrderRef, found: Object) -> None:
+    def put(self, ref: OrderRef, body: Object) -> None:
         before = self._states.get(ref)
-        now = self._states[ref] = self.state_of(ref.kind, found, before)
-        self._note_rotation(ref, found)
-        if before is None and now.reason == NOT_OBSERVED and not _condition(found, "Ready"):
+        state = self.state_of(ref.kind, body, before)
+        self._states[ref] = state
+        self._note_rotation(ref, body)
+        if before is None and state.reason == NOT_OBSERVED and not _condition(body, "Ready"):
             # A new order. Creation timestamps have whole seconds, so up to one second of its age is ignored.
-            age = time.time() - _seconds(found["metadata"].get("creationTimestamp"))
+            age = time.time() - _epoch_seconds(body["metadata"].get("creationTimestamp"))
             self._begun[ref] = time.monotonic() - max(0.0, age - 1)
-        elif now.deleting:
+        elif state.deleting:
             self._begun.pop(ref, None)
-        elif now.ready and (begun := self._begun.pop(ref, None)) is not None:
-            metrics.TIME_TO_READY.record(time.monotonic() - begun, {"kind": ref.kind})
+        elif state.ready and ref in self._begun:
+            metrics.TIME_TO_READY.record(time.monotonic() - self._begun.pop(ref), {"kind": ref.kind})
 
     def drop(self, ref: OrderRef) -> None:
         self._states.pop(ref, None)
@@ -90,25 +91,26 @@ class OrderStatistics:
 
     def is_pressing(self, ref: OrderRef) -> bool:
         """True if the order is being deleted, or its rotation is due."""
-        deleting = ref in self._states and self._states[ref].deleting
-        return deleting or (ref in self._rotations and self._rotations[ref] <= time.time())
+        if ref in self._states and self._states[ref].deleting:
+            return True
+        return ref in self._rotations and self._rotations[ref] <= time.time()
 
     def counts(self) -> Counter[tuple[str, bool, str]]:
         """Counts orders by kind, readiness and reason. A kind without orders reports zero."""
-        none = Counter({(kind, True, ALL_READY): 0 for kind in self._registry.resources})
-        none.update((ref.kind, each.ready, each.reason) for ref, each in self._states.items())
-        return none
+        counts = Counter({(kind, True, ALL_READY): 0 for kind in self._registry.resources})
+        counts.update((ref.kind, state.ready, state.reason) for ref, state in self._states.items())
+        return counts
 
     def oldest_unready(self) -> dict[tuple[str, str], float]:
-        """The longest time that an order has been unready, in seconds, by kind and reason."""
-        return _oldest((ref, each) for ref, each in self._states.items() if not each.ready and not each.deleting)
+        """Returns the longest time that an order has been unready, in seconds, by kind and reason."""
+        return _oldest((ref, state) for ref, state in self._states.items() if not state.ready and not state.deleting)
 
     def oldest_deletion(self) -> dict[tuple[str, str], float]:
-        """The age of the oldest unfinished deletion, in seconds, by kind and reason."""
-        return _oldest((ref, each) for ref, each in self._states.items() if each.deleting)
+        """Returns the age of the oldest unfinished deletion, in seconds, by kind and reason."""
+        return _oldest((ref, state) for ref, state in self._states.items() if state.deleting)
 
     def oldest_rotation(self) -> dict[tuple[str, str], float]:
-        """The longest time that a rotation has been due, in seconds, by kind and the order's reason."""
+        """Returns the longest time that a rotation has been due, in seconds, by kind and the order's reason."""
         now = time.time()
         return _oldest(
             (ref, self._states[ref]._replace(since=due)) for ref, due in self._rotations.items() if due <= now
@@ -118,62 +120,71 @@ class OrderStatistics:
         """Counts the orders whose clients still use a replaced credential, by kind."""
         return Counter(ref.kind for ref in self._unfinished)
 
-    def _note_rotation(self, ref: OrderRef, found: Object) -> None:
+    def _note_rotation(self, ref: OrderRef, body: Object) -> None:
         """Records when the next rotation is due. A raised generation is due from the first event that shows it."""
         before = self._rotations.pop(ref, None)
-        if (rotation := self._registry[ref.kind].rotation) is None:
+        rotation = self._registry[ref.kind].rotation
+        if rotation is None:
             return
-        upcoming = rotation.upcoming(found.get("spec") or {}, found.get("status") or {})
+        upcoming = rotation.upcoming(body.get("spec") or {}, body.get("status") or {})
         self._unfinished.discard(ref)
         if upcoming.unfinished:
             self._unfinished.add(ref)
-        dates = [_seconds(date) for date in upcoming.dates if date]
+        dates = [_epoch_seconds(date) for date in upcoming.dates if date]
         if upcoming.requested:
             dates += [time.time(), before or time.time()]
-        if dates and changes.not_deleted(found):
+        if dates and changes.not_deleted(body):
             self._rotations[ref] = min(dates)
 
-    def state_of(self, kind: str, found: Object, before: OrderState | None = None) -> OrderState:
-        """The order's state according to its status. `before` is its state at the previous event."""
-        meta = found["metadata"]
-        unmet = [
-            each
-            for type_ in self._registry[kind].condition_types
-            if (each := _condition(found, type_)).get("status", "True") != "True"
-        ]
-        reason = str(unmet[0].get("reason")) if unmet else NOT_ALL_READY
-        reason = reason if reason in self._reasons else OTHER
-        reason = PAUSED if _condition(found, "Ready").get("reason") == PAUSED else reason
+    def state_of(self, kind: str, body: Object, before: OrderState | None = None) -> OrderState:
+        """Returns the order's state according to its status. `before` is its state at the previous event."""
+        meta = body["metadata"]
+        reason = self._reason(kind, body)
         if meta.get("deletionTimestamp"):
-            since = _seconds(meta["deletionTimestamp"])
-            return OrderState(False, True, reason if reason in self._holds else DELETING, since)
-        if changes.converged(found):
-            return OrderState(True, False, ALL_READY, 0.0)
-        ready = _condition(found, "Ready")
+            since = _epoch_seconds(meta["deletionTimestamp"])
+            return OrderState(
+                ready=False, deleting=True, reason=reason if reason in self._holds else DELETING, since=since
+            )
+        if changes.converged(body):
+            return OrderState(ready=True, deleting=False, reason=ALL_READY, since=0.0)
+        ready = _condition(body, "Ready")
         if not ready:
-            return OrderState(False, False, NOT_OBSERVED, _seconds(meta.get("creationTimestamp")))
+            since = _epoch_seconds(meta.get("creationTimestamp"))
+            return OrderState(ready=False, deleting=False, reason=NOT_OBSERVED, since=since)
         if ready.get("status") != "True":
-            return OrderState(False, False, reason, _seconds(ready.get("lastTransitionTime")))
+            since = _epoch_seconds(ready.get("lastTransitionTime"))
+            return OrderState(ready=False, deleting=False, reason=reason, since=since)
         # Ready at an earlier generation. The object does not record the time of the edit.
-        return OrderState(False, False, NOT_OBSERVED, before.since if before and not before.ready else time.time())
+        since = before.since if before and not before.ready else time.time()
+        return OrderState(ready=False, deleting=False, reason=NOT_OBSERVED, since=since)
+
+    def _reason(self, kind: str, body: Object) -> str:
+        """Returns the reason of the first condition that is not True, or `OTHER` if it is not one of ours."""
+        if _condition(body, "Ready").get("reason") == PAUSED:
+            return PAUSED
+        for type_ in self._registry[kind].condition_types:
+            condition = _condition(body, type_)
+            if condition.get("status", "True") != "True":
+                reason = str(condition.get("reason"))
+                return reason if reason in self._reasons else OTHER
+        return NOT_ALL_READY
 
 
 def _oldest(orders: Iterable[tuple[OrderRef, OrderState]]) -> dict[tuple[str, str], float]:
-    """The greatest age in seconds, by kind and reason."""
-    now, oldest = time.time(), dict[tuple[str, str], float]()
-    for ref, each in orders:
-        key = (ref.kind, each.reason)
-        oldest[key] = max(oldest.get(key, 0.0), now - each.since)
+    """Returns the greatest age in seconds, by kind and reason."""
+    now = time.time()
+    oldest = dict[tuple[str, str], float]()
+    for ref, state in orders:
+        key = (ref.kind, state.reason)
+        oldest[key] = max(oldest.get(key, 0.0), now - state.since)
     return oldest
 
 
-def _condition(found: Object, type_: str) -> dict[str, Any]:
-    return next((each for each in changes.conditions_of(found) if each.get("type") == type_), {})
+def _condition(body: Object, type_: str) -> dict[str, Any]:
+    return next((condition for condition in changes.conditions_of(body) if condition.get("type") == type_), {})
 
 
-def _seconds(stamp: object) -> float:
-    """A Kubernetes timestamp in epoch seconds, or the current time if it is invalid."""
-    try:
-        return datetime.strptime(str(stamp), "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC).timestamp()
-    except ValueError:
-        return time.time()
+def _epoch_seconds(stamp: object) -> float:
+    """Parses a Kubernetes timestamp. Returns the current time if it is invalid."""
+    moment = parsed(str(stamp))
+    return moment.timestamp() if moment else time.time()

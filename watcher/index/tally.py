@@ -21,7 +21,7 @@ class Total(NamedTuple):
 
 
 class Tally:
-    """`edits` counts the updates."""
+    """Keeps a running `Total` of each order's objects. `edits` counts the updates."""
 
     def __init__(self) -> None:
         self.edits = 0
@@ -36,11 +36,11 @@ class Tally:
                 del self._totals[owner]
 
     def at(self, place: tuple[str, str, str]) -> Total:
-        """The objects with this cluster, namespace and name that name no order."""
+        """Returns the total of the objects that have this cluster, namespace and name, and name no order."""
         return self._totals.get(place, Total())
 
     def of(self, ref: OrderRef) -> Total:
-        """The order, its children, and its delivered Secret even if that has no labels."""
+        """Returns the total of the order, its children, and its delivered Secret even if that has no labels."""
         delivered = ref.cluster, ref.namespace, delivered_name(ref)
         return _sum(self._totals.get(ref, Total()), self.at(delivered))
 

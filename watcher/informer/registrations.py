@@ -6,12 +6,13 @@ The stream carries only metadata, so each task fetches its own Secret.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
 
-Engage = Callable[[str, asyncio.Event], Awaitable[None]]
+Engage = Callable[[str, asyncio.Event], Coroutine[Any, Any, None]]
 """Serves the named registration until it is cancelled. The event is set when the Secret changes."""
 
 
@@ -31,14 +32,15 @@ class Registrations:
         for item in items:
             self._present.add(item["metadata"]["name"])
             self._seen(item)
-        for name in self._known.keys() - self._present if ends else ():
-            self._gone(name)
+        if ends:
+            for name in self._known.keys() - self._present:
+                self._gone(name)
 
-    def on_event(self, type_: str, found: Object) -> None:
+    def on_event(self, type_: str, body: Object) -> None:
         if type_ == "DELETED":
-            self._gone(found["metadata"]["name"])
+            self._gone(body["metadata"]["name"])
         else:
-            self._seen(found)
+            self._seen(body)
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -51,17 +53,15 @@ class Registrations:
                         await asyncio.wait([task])
                         self._tasks.pop(name)
                 elif task is None or task.done():
-                    self._tasks[name] = (group.create_task(self._serve(name, changed)), changed)
+                    self._tasks[name] = (group.create_task(self._engage(name, changed)), changed)
                 else:
                     changed.set()
 
-    async def _serve(self, name: str, changed: asyncio.Event) -> None:
-        await self._engage(name, changed)
-
-    def _seen(self, found: Object) -> None:
-        name, now = found["metadata"]["name"], changes.digest(changes.registration(found))
-        if self._known.get(name) != now:
-            self._known[name] = now
+    def _seen(self, body: Object) -> None:
+        name = body["metadata"]["name"]
+        digest = changes.digest(changes.registration(body))
+        if self._known.get(name) != digest:
+            self._known[name] = digest
             self._dirty.put_nowait(name)
 
     def _gone(self, name: str) -> None:

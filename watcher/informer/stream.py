@@ -50,10 +50,10 @@ class Listener(Protocol):
     """Receives a stream's lists and events."""
 
     def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        """One page of a list. `begins` marks the first page and `ends` the last. An interrupted list starts over."""
+        """Receives one page of a list. `begins` marks the first page and `ends` the last. A list may start over."""
 
-    def on_event(self, type_: str, found: Object) -> None:
-        """One event: ADDED, MODIFIED or DELETED."""
+    def on_event(self, type_: str, body: Object) -> None:
+        """Receives one event: ADDED, MODIFIED or DELETED."""
 
 
 @dataclass
@@ -66,12 +66,13 @@ class _Trouble:
 
 
 class Stream:
-    """Passes every list and event to its listener. It calls `recovered` after an outage.
+    """Lists and watches one kind on one cluster, and passes every list and event to its listener.
 
-    `is_served` is called with True after each list, and with False whenever the cluster does not serve the kind.
-
-    fresh_at  the time of the last list, event or bookmark
-    answered  set once the cluster has listed the kind or reported it as not served
+    on_recovery  is called when data arrives again after an outage
+    on_served    is called with True after each list, and with False whenever the cluster does not serve the kind
+    served       None until the first answer, and False if the cluster has never served the kind
+    fresh_at     the time of the last list, event or bookmark
+    answered     is set once the cluster has listed the kind or reported it as not served
     """
 
     def __init__(
@@ -84,8 +85,8 @@ class Stream:
         labels: dict[str, str] | None = None,
         metadata_only: bool = False,
         pace: Pace | None = None,
-        recovered: Callable[[], None] = lambda: None,
-        is_served: Callable[[bool], None] = lambda _: None,
+        on_recovery: Callable[[], None] = lambda: None,
+        on_served: Callable[[bool], None] = lambda _: None,
     ) -> None:
         self.cluster = cluster
         self.kind = kind
@@ -97,8 +98,8 @@ class Stream:
         self.listener = listener
         self._selection: dict[str, Any] = {"labels": labels, "metadata_only": metadata_only}
         self._pace = pace or Pace()
-        self._recovered = recovered
-        self._is_served = is_served
+        self._on_recovery = on_recovery
+        self._on_served = on_served
         self._version = ""
 
     def __str__(self) -> str:
@@ -110,7 +111,7 @@ class Stream:
         return self._trouble.sentence
 
     @property
-    def _counted_as(self) -> dict[str, str]:
+    def _metric_labels(self) -> dict[str, str]:
         return {"cluster": metrics.cluster_label(self.cluster.name), "kind": self.kind.kind}
 
     @property
@@ -119,7 +120,7 @@ class Stream:
         return time.monotonic() - self.fresh_at
 
     @property
-    def counts(self) -> bool:
+    def affects_readiness(self) -> bool:
         """True if readiness depends on this stream: a kind on the management cluster, unless it was never served."""
         return not self.cluster.name and self.served is not False
 
@@ -133,7 +134,7 @@ class Stream:
                 await self._watch()
             except NotServed as error:
                 unserved = True
-                self._unserved(error)
+                self._handle_unserved(error)
             except Overloaded as error:
                 self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
                 await asyncio.sleep(error.seconds)
@@ -150,15 +151,19 @@ class Stream:
             except Exception as error:  # one cluster's malformed response must not end the other streams
                 self._version = ""
                 self._log_trouble(f"{self}: its answer cannot be read; listing again ({error!r:.200})", "unreadable")
-            metrics.RECONNECTS.add(1, self._counted_as)
+            metrics.RECONNECTS.add(1, self._metric_labels)
             if time.monotonic() - began >= self._pace.lived_long:
                 self._trouble.failures = 0
+            elif unserved:
+                await asyncio.sleep(self._pace.unserved_pause * random.uniform(0.9, 1.1))
             else:
-                await asyncio.sleep(self._pace.unserved_pause * random.uniform(0.9, 1.1) if unserved else self._pause())
+                await asyncio.sleep(self._next_pause())
 
     async def _list(self) -> None:
         """Passes the list on page by page, because whole lists of all kinds would exceed the pod's memory."""
-        version, begins, ends = "", True, False
+        version = ""
+        begins = True
+        ends = False
         pages = self.cluster.pages(self.kind, self.namespace, **self._selection)
         while not ends:
             async with self.cluster.paging:
@@ -170,9 +175,9 @@ class Stream:
             ends = not page["metadata"].get("continue")
             if ends:
                 self.served = True
-                self._is_served(True)
+                self._on_served(True)
                 self.answered.set()
-                metrics.RELISTS.add(1, self._counted_as)
+                metrics.RELISTS.add(1, self._metric_labels)
             self.listener.listed(page["items"], begins=begins, ends=ends)
             begins = False
             del page  # free its memory before waiting for the next page
@@ -185,37 +190,37 @@ class Stream:
             self.kind, self.namespace, self._version, seconds=seconds, silence=self._pace.silence, **self._selection
         )
         async for event in events:
-            found: Object = event["object"]
+            body: Object = event["object"]
             if event["type"] != "BOOKMARK":
-                self.listener.on_event(event["type"], found)
+                self.listener.on_event(event["type"], body)
             # After the listener, so that an object that it fails on is received again and the stream turns stale.
-            self._version = found["metadata"].get("resourceVersion") or self._version
+            self._version = body["metadata"].get("resourceVersion") or self._version
             self._mark_fresh()
 
     def _mark_fresh(self) -> None:
         if self.age > self._pace.outage:
-            self._recovered()
+            self._on_recovery()
         self.fresh_at = time.monotonic()
         if self.trouble:
             _log.info("%s: recovered", self)
             self._trouble.sentence = ""
 
-    def _pause(self) -> float:
-        """Exponential backoff with full jitter, so that streams do not all reconnect at once."""
+    def _next_pause(self) -> float:
+        """Counts a failure, and returns an exponential back-off with jitter, so that streams reconnect apart."""
         limit = doubled(self._pace.first_pause, self._trouble.failures, self._pace.longest_pause)
         self._trouble.failures += 1
         return random.uniform(0, limit)
 
-    def _unserved(self, error: NotServed) -> None:
+    def _handle_unserved(self, error: NotServed) -> None:
         """Handles an unserved kind. The listener keeps its state, because the objects may still exist."""
         self._version = ""
-        usual = not self.served
+        level = logging.WARNING if self.served else logging.INFO  # many clusters never have an optional kind
         if self.served is None:
             self.served = False
-        self._is_served(False)
+        self._on_served(False)
         self.answered.set()
         sentence = f"{self}: this kind is not served; asking again every minute ({error})"
-        self._log_trouble(sentence, "unserved", logging.INFO if usual else logging.WARNING)
+        self._log_trouble(sentence, "unserved", level)
 
     def _sentence(self, error: ClusterError) -> str:
         if error.status == 403:
@@ -229,10 +234,12 @@ class Stream:
 
     def _log_trouble(self, sentence: str, sort: str, level: int = logging.WARNING) -> None:
         """Logs a problem. Repetitions of the same `sort` are logged at debug level, even if the text differs."""
-        _log.log(logging.DEBUG if self.trouble and sort == self._trouble.sort else level, "%s", sentence)
-        self._trouble.sentence, self._trouble.sort = sentence, sort
+        is_repeated = bool(self.trouble) and sort == self._trouble.sort
+        _log.log(logging.DEBUG if is_repeated else level, "%s", sentence)
+        self._trouble.sentence = sentence
+        self._trouble.sort = sort
 
 
 def cluster_name(name: str) -> str:
-    """The cluster's name for messages."""
+    """Returns the cluster's name as messages show it."""
     return f"cluster {name}" if name else "the management cluster"

@@ -1,4 +1,4 @@
-"""The turns that tenants take, and the orders that wait for a signal after a start or a loss of runs."""
+"""The backlog: orders that get a signal without an event, after a start or a loss of runs. Tenants take turns."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _Line = OrderedDict[OrderRef, None]
 
 
 class Turns:
-    """A set of orders. Tenants take turns.
+    """A queue of orders in which tenants take turns.
 
     One tenant's orders leave in the sequence of their arrival, those that were added with `first` before the others.
     """
@@ -29,8 +29,9 @@ class Turns:
         return ref in self._tenants
 
     def add(self, ref: OrderRef, tenant: Tenant, *, first: bool = False) -> None:
-        """An order that is waiting already keeps its place, unless it moves ahead."""
-        ahead, behind = self._lines.setdefault(self._tenants.setdefault(ref, tenant), (_Line(), _Line()))
+        """Adds an order. One that is queued already keeps its place, unless `first` moves it ahead."""
+        tenant = self._tenants.setdefault(ref, tenant)
+        ahead, behind = self._lines.setdefault(tenant, (_Line(), _Line()))
         if first:
             behind.pop(ref, None)
             ahead[ref] = None
@@ -56,7 +57,12 @@ class Turns:
 
 
 class Backlog:
-    """`urgent` has the orders that are not Ready or have a rotation due. `filled` is set when orders are added."""
+    """Two queues of orders that await a signal.
+
+    urgent     the orders that are not Ready, or have a rotation due
+    converged  the Ready orders, which are signalled slowly
+    filled     is set when orders are added
+    """
 
     def __init__(self, index: Index) -> None:
         self.urgent = Turns()
@@ -73,6 +79,7 @@ class Backlog:
     def add(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
         index = self._index
         due = [ref for ref in converged if index.statistics.is_pressing(ref)]
+        # Orders without a status for their current generation come first, because somebody is waiting for it.
         for ref in sorted((*due, *unconverged), key=lambda ref: not index.is_unreported(ref)):
             self.urgent.add(ref, index.tenant(ref), first=index.statistics.is_pressing(ref))
             self.converged.discard(ref)
@@ -86,7 +93,7 @@ class Backlog:
         self.urgent.discard(ref)
 
     def prefer(self, orders: Sequence[OrderRef]) -> None:
-        """Moves these orders ahead of their tenant's other converged ones."""
+        """Moves these Ready orders to the front of their tenant's queue. Orders that are not queued are ignored."""
         for ref in orders:
             if ref in self.converged:
                 self.converged.add(ref, self._index.tenant(ref), first=True)

@@ -56,7 +56,8 @@ class Checkpoint:
     async def load(self) -> None:
         try:
             lease = await self._cluster.get(LEASE, self._namespace, NAME) if self._namespace else None
-            annotations = (lease["metadata"].get("annotations") or {}) if lease else {}
+            metadata = lease["metadata"] if lease else {}
+            annotations = metadata.get("annotations") or {}
             self._stored = {key: annotations.get(key, "") for key in (FINGERPRINTS, RELEASE)}
             raw = b64decode(self._stored[FINGERPRINTS])
         except (ClusterError, ValueError) as error:
@@ -66,10 +67,10 @@ class Checkpoint:
             self.is_current = self._stored[RELEASE] == self._release
 
     def changed(self, orders: Iterable[OrderRef]) -> list[OrderRef]:
-        """The orders that differ from the checkpoint, which may be all.
+        """Returns the orders that differ from the checkpoint, those that most likely need a repair first.
 
-        Two guesses take turns at the front: the order with the latest write, and the order with the most unusual
-        number of children for its kind, because a deletion leaves no write.
+        After an upgrade all may differ. Two rankings alternate: by the latest write to an order's objects, and by how
+        unusual its number of children is for its kind, because a deletion leaves no write.
         """
         totals = {ref: self._index.tally.of(ref) for ref in orders}
         alike = Counter((ref.kind, total.objects) for ref, total in totals.items())
@@ -83,13 +84,16 @@ class Checkpoint:
 
         undecided  the orders that have yet to be compared with the loaded checkpoint
         """
+        if not self._namespace:
+            return
         saved = None
-        while self._namespace:
-            owed = {*undecided(), *self._queue.unsent, *filter(self._queue.in_backlog, self._index)}
-            state = (self._index.tally.edits, self._index.links.edits, frozenset(self._index.unserved), owed)
+        while True:
+            # An order that still awaits a signal is left out, so that the next start signals it.
+            unsignalled = {*undecided(), *self._queue.unsent, *filter(self._queue.in_backlog, self._index)}
+            state = (self._index.tally.edits, self._index.links.edits, frozenset(self._index.unserved), unsignalled)
             if state != saved:
                 try:
-                    await self._save(ref for ref in self._index if ref not in owed)
+                    await self._save(ref for ref in self._index if ref not in unsignalled)
                     saved = state
                 except ClusterError as error:
                     _log.warning("the checkpoint is not stored, retrying in a minute: %s", error)

@@ -53,8 +53,8 @@ class LockoutListener:
             for key in self._known.keys() - self._present:
                 self._record(key, None)
 
-    def on_event(self, type_: str, found: Object) -> None:
-        self._record(_key(found), None if type_ == "DELETED" else Lockout.of(found))
+    def on_event(self, type_: str, body: Object) -> None:
+        self._record(_key(body), None if type_ == "DELETED" else Lockout.of(body))
 
     def children_changed(self, orders: Iterable[OrderRef]) -> None:
         places = set(map(_place, orders))
@@ -73,19 +73,21 @@ class LockoutListener:
                 async with asyncio.timeout(pause):
                     await self._changed.wait()
 
-    def _record(self, key: _Key, now: Lockout | None) -> None:
+    def _record(self, key: _Key, lockout: Lockout | None) -> None:
         before = self._known.pop(key, None)
-        if now is None:
+        if lockout is None:
             self._due.pop(key, None)
             if before is not None:
                 self._queue.enqueue(self._orders(before))
             return
-        self._known[key] = now
-        if before is None or (before.uid, before.requested) != (now.uid, now.requested):
+        self._known[key] = lockout
+        if before is None or (before.uid, before.requested) != (lockout.uid, lockout.requested):
             self._signal_soon(key)
-        # The orders wait for the first report, because the first pass reads the status that they had before.
-        if now.report is not None and (before is None or before.report is None or before.phase is not now.phase):
-            self._queue.enqueue(self._orders(now))
+        # The orders are signalled only after the first report, because the first pass reads their former status.
+        if lockout.report is None:
+            return
+        if before is None or before.report is None or before.phase is not lockout.phase:
+            self._queue.enqueue(self._orders(lockout))
 
     def _signal_soon(self, key: _Key) -> None:
         self._due[key] = 0.0
@@ -114,7 +116,7 @@ class LockoutListener:
 
 
 def _place(of: OrderRef | Lockout) -> tuple[str, bool]:
-    """The namespace, and whether it is on a target cluster. Names are not compared, as a cluster can have several."""
+    """Returns the namespace, and whether it is on a target cluster. The cluster's name is left out, as it may vary."""
     return of.namespace, bool(of.cluster)
 
 

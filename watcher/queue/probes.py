@@ -47,7 +47,7 @@ class _Available(NamedTuple):
 
 
 class Probes:
-    """`clusters` has the connected clusters by name."""
+    """Probes the awaited dependencies every `PROBE_SECONDS`. `clusters` has the connected clusters by name."""
 
     def __init__(
         self, index: Index, clusters: Mapping[str, Cluster], enqueue: Callable[[Iterable[OrderRef]], None]
@@ -56,7 +56,9 @@ class Probes:
         self._clusters = clusters
         self._enqueue = enqueue
         awaited = {dependency for kind in index.registry if kind.plane for dependency in kind.plane.awaits}
-        self._probed = [each for each in awaited if each is Awaited.OPENBAO or isinstance(each, Server)]
+        self._probed = [
+            dependency for dependency in awaited if dependency is Awaited.OPENBAO or isinstance(dependency, Server)
+        ]
         self._available: dict[tuple[Awaited | Server, Plane], _Available] = {}
 
     async def run(self) -> None:
@@ -71,7 +73,7 @@ class Probes:
             for ref in self._index.waiting(dependency):
                 if plane := self._index.plane(ref):
                     waiting.setdefault((dependency, plane), set()).add(ref)
-        self._available = {key: each for key, each in self._available.items() if key in waiting}
+        self._available = {key: available for key, available in self._available.items() if key in waiting}
         await asyncio.gather(*(self._probe(*key, frozenset(orders)) for key, orders in waiting.items()))
 
     async def _probe(self, dependency: Awaited | Server, plane: Plane, orders: frozenset[OrderRef]) -> None:
@@ -81,15 +83,17 @@ class Probes:
                 return
         except Exception as error:  # the order's own step reports the cause
             _log.debug("no probe for %s of ControlPlane %s: %s", dependency, "/".join(plane), type(error).__name__)
+        # The dependency has just come back, or one of the orders has recovered: all the others may now succeed too.
         if before is None or not before.orders <= orders:
             self._available[dependency, plane] = _Available(orders)
             self._enqueue(orders)
             return
-        now = before._replace(orders=orders, age=before.age + PROBE_SECONDS)
-        if now.age - now.trial_at >= pace.error_interval(now.trial_at):
-            now = now._replace(trials=now.trials + 1, trial_at=now.age)
-            self._enqueue([sorted(orders, key=lambda ref: ref.workflow_id)[now.trials % len(orders)]])
-        self._available[dependency, plane] = now
+        # The orders keep waiting although the dependency is available. They take turns in trying again.
+        available = before._replace(orders=orders, age=before.age + PROBE_SECONDS)
+        if available.age - available.trial_at >= pace.error_interval(available.trial_at):
+            available = available._replace(trials=available.trials + 1, trial_at=available.age)
+            self._enqueue([sorted(orders, key=lambda ref: ref.workflow_id)[available.trials % len(orders)]])
+        self._available[dependency, plane] = available
 
     async def _is_available(self, dependency: Awaited | Server, plane: ControlPlane) -> bool:
         if not isinstance(dependency, Server):
@@ -99,7 +103,8 @@ class Probes:
         return server is not None and changes.delivered(server)
 
     async def _openbao(self, plane: ControlPlane) -> bool:
-        management, kind = self._clusters[""], STORE_KINDS[plane.store_ref["kind"]]
+        management = self._clusters[""]
+        kind = STORE_KINDS[plane.store_ref["kind"]]
         store = await management.get(kind, plane.namespace if kind is SECRET_STORE else None, plane.store_ref["name"])
         client = await management.get(SECRET, plane.namespace, CLIENT)
         if store is None or client is None:
@@ -109,7 +114,7 @@ class Probes:
 
 
 def _unsealed(server: str, pair: Mapping[str, bytes]) -> bool:
-    """Asks without a login. An unknown authority counts as available, because a step has to reissue the certificate."""
+    """True if OpenBao answers its health check. An untrusted certificate counts too, since only a step can mend it."""
     # hvac is slow to import.
     from activities.clients.openbao.connection import OpenBaoConnection, tls
 

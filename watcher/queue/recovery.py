@@ -30,7 +30,7 @@ _log = logging.getLogger(__name__)
 
 
 class Recovery:
-    """Four searches in Temporal's lists of runs."""
+    """Searches Temporal for runs without an order, orders without a run, stopped runs, and runs on another queue."""
 
     def __init__(self, signaller: Signaller, index: Index, queue: WorkQueue) -> None:
         self._signaller = signaller
@@ -47,7 +47,7 @@ class Recovery:
             group.create_task(Stranded(self._signaller, self._index, self._queue).run())
 
     def listed(self, kind: str, cluster: str, namespace: str | None) -> None:
-        """Reports the first list of a kind's orders."""
+        """Records that a kind's orders were listed for the first time, so that runs without an order can be found."""
         self._first_lists.put_nowait((kind, cluster, namespace))
 
     def search_soon(self) -> None:
@@ -70,29 +70,27 @@ class Recovery:
                 pause = 0.5
             except NotAccepted as error:
                 _log.warning("the open runs cannot be listed yet: %s", error)
-                for each in lists:
-                    self._first_lists.put_nowait(each)
+                for first_list in lists:
+                    self._first_lists.put_nowait(first_list)
                 await asyncio.sleep(pause * random.uniform(0.5, 1))
                 pause = min(30.0, pause * 2)
 
     async def _enqueue_stopped(self) -> None:
-        """Starts a new run for each order whose run a person has cancelled or terminated.
-
-        Temporal may have lost runs if it answers again after a failure. If it was replaced between two queries, most
-        runs are missing.
-        """
-        level = logging.WARNING
+        """Starts a new run for each order whose run a person has cancelled or terminated."""
+        was_failing = False
         while True:
             await asyncio.sleep(STOPPED_SECONDS)
             try:
                 stopped = [ref for ref in await self._signaller.stopped_runs() if ref in self._index]
             except NotAccepted as error:
+                level = logging.DEBUG if was_failing else logging.WARNING
                 _log.log(level, "cancelled and terminated runs cannot be listed: %s", error)
-                level = logging.DEBUG
+                was_failing = True
                 continue
-            if level == logging.DEBUG or await self._lacks_most_runs():
+            # Temporal may have lost runs during a failure, or have been replaced between two queries.
+            if was_failing or await self._lacks_most_runs():
                 self.search_soon()
-            level = logging.WARNING
+            was_failing = False
             if stopped:
                 text = "signalling %d orders whose run was cancelled or terminated, %s first. To stop one, pause it"
                 _log.info(text, len(stopped), stopped[0].workflow_id)
@@ -107,10 +105,7 @@ class Recovery:
         """Signals orders whose run was deleted or lost, because no event may ever restart it.
 
         Every order in the index should have an open run. A run ends by itself only if its order is gone, is terminating
-        without our finalizer, or is on an unregistered cluster, and the index has no such orders. Temporal may not yet
-        list a run that has just started or continued as new, so the run must be missing twice.
-
-        Counting runs is 200 times cheaper than listing them, so a kind with as many runs as orders is rarely listed.
+        without our finalizer, or is on an unregistered cluster, and the index has no such orders.
         """
         for search in itertools.count(1):
             with suppress(TimeoutError):
@@ -118,21 +113,25 @@ class Recovery:
                     await self._suspected.wait()
             self._suspected.clear()
             kinds = self._index.registry.resources
-            if not (missing := await self._without_run(kinds, may_count=bool(search % _LISTED_EVERY))):
+            missing = await self._without_run(kinds, may_count=search % _LISTED_EVERY != 0)
+            if not missing:
                 continue
+            # Temporal may not yet list a run that has just started or continued as new, so it must be missing twice.
             await asyncio.sleep(CONFIRMED_SECONDS)
             missing &= await self._without_run({ref.kind for ref in missing}, may_count=False)
             if runless := sorted((ref for ref in missing if ref in self._index), key=lambda ref: ref.workflow_id):
                 _log.warning("%d orders have no run and are signalled, %s first", len(runless), runless[0].workflow_id)
-                self._queue.cold([ref for ref in runless if not self._index.is_ready(ref)], runless)
+                self._queue.add_to_backlog([ref for ref in runless if not self._index.is_ready(ref)], runless)
 
     async def _without_run(self, kinds: Iterable[str], *, may_count: bool) -> set[OrderRef]:
         missing: set[OrderRef] = set()
         for kind in kinds:
             orders = {ref for ref in self._index.of_kind(kind) if not self._queue.in_backlog(ref)} - self._queue.unsent
             served = len(self._index.of_kind(kind))
-            if not orders or (may_count and await self._signaller.count_open_runs(kind) == served):
+            if not orders:
                 continue
+            if may_count and await self._signaller.count_open_runs(kind) == served:
+                continue  # counting runs is 200 times cheaper than listing them
             try:
                 missing |= orders - {ref async for ref in self._signaller.open_runs(kind)}
             except NotAccepted as error:

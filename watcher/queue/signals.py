@@ -26,6 +26,7 @@ from workflows.api.lockout import Lockout
 from workflows.lockout import contract
 from workflows.reconcile.naming import fairness_key
 from workflows.reconcile.order import CHANGED, OrderRef
+from workflows.reconcile.times import rfc3339
 from workflows.run import search
 
 RPC_TIMEOUT = timedelta(seconds=10)
@@ -68,22 +69,22 @@ class Signaller(Protocol):
         """Signals the lockout's run, and starts one if none is open. Raises `NotAccepted`."""
 
     def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
-        """The orders of a kind that have a run open. Raises NotAccepted."""
+        """Yields the orders of a kind that have an open run. Raises `NotAccepted`."""
 
     async def count_open_runs(self, kind: str = "") -> int | None:
-        """The number of open runs, of one kind or of all, or None if it is unknown."""
+        """Returns the number of open runs, of one kind or of all, or None if it is unknown."""
 
     async def stopped_runs(self) -> list[OrderRef]:
-        """The orders with a run that was cancelled or terminated since the last call. Raises NotAccepted."""
+        """Returns the orders whose run was cancelled or terminated since the last call. Raises `NotAccepted`."""
 
     async def stranded_runs(self) -> list[OrderRef]:
-        """The orders with a run that is open on another task queue. Raises NotAccepted."""
+        """Returns the orders whose run is open on another task queue. Raises `NotAccepted`."""
 
     async def end_stranded_run(self, ref: OrderRef) -> bool:
         """Terminates the order's run, and returns True, if it is open on another task queue. Raises NotAccepted."""
 
     async def queued_tasks(self) -> int:
-        """The number of tasks that wait for a busy worker. Zero if it is unknown, or if no worker polls."""
+        """Returns the number of tasks that wait for a busy worker. It is zero if unknown, or if no worker polls."""
 
 
 class TemporalSignaller:
@@ -114,7 +115,7 @@ class TemporalSignaller:
             except RPCError as error:
                 if plane is None and error.status == RPCStatusCode.NOT_FOUND and not _lacks_namespace(error):
                     return "nobody"
-                raise NotAccepted(_text(error), affects_all=error.status not in OF_ONE_ORDER) from None
+                raise _not_accepted(error) from None
             except Exception as error:  # one order's failure must not stop the other signals
                 raise NotAccepted(f"{type(error).__name__}: {error}", affects_all=False) from None
 
@@ -154,7 +155,7 @@ class TemporalSignaller:
                 rpc_timeout=RPC_TIMEOUT,
             )
         except RPCError as error:
-            raise NotAccepted(_text(error), affects_all=error.status not in OF_ONE_ORDER) from None
+            raise _not_accepted(error) from None
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         async for ref, _ in self._runs(search.open_query(kind)):
@@ -167,14 +168,20 @@ class TemporalSignaller:
             return None
 
     async def stopped_runs(self) -> list[OrderRef]:
-        since, now = self._server_time - VISIBILITY_LAG, time.monotonic()
-        query = f'CloseTime > "{since:%Y-%m-%dT%H:%M:%SZ}" AND {search.KIND.name} IS NOT NULL'
-        found, latest = {}, self._server_time + timedelta(seconds=now - self._asked_at)
+        since = self._server_time - VISIBILITY_LAG
+        now = time.monotonic()
+        query = f'CloseTime > "{rfc3339(since)}" AND {search.KIND.name} IS NOT NULL'
+        stopped: dict[str, OrderRef] = {}
+        latest = self._server_time + timedelta(seconds=now - self._asked_at)
         for status in ("Canceled", "Terminated"):  # with IN, the query takes longer the more runs are open
             async for ref, run in self._runs(f'ExecutionStatus = "{status}" AND {query}'):
-                found[run.run_id], latest = ref, max(latest, run.close_time or latest)
-        new = [ref for run_id, ref in found.items() if run_id not in self._stopped]
-        self._stopped, self._server_time, self._asked_at = set(found), latest, time.monotonic()
+                stopped[run.run_id] = ref
+                if run.close_time:
+                    latest = max(latest, run.close_time)
+        new = [ref for run_id, ref in stopped.items() if run_id not in self._stopped]
+        self._stopped = set(stopped)
+        self._server_time = latest
+        self._asked_at = time.monotonic()
         return new
 
     async def stranded_runs(self) -> list[OrderRef]:
@@ -192,7 +199,7 @@ class TemporalSignaller:
         except RPCError as error:
             if error.status == RPCStatusCode.NOT_FOUND:
                 return False  # it has just ended. If it has continued as new, the next search finds it
-            raise NotAccepted(_text(error), affects_all=error.status not in OF_ONE_ORDER) from None
+            raise _not_accepted(error) from None
         return True
 
     async def queued_tasks(self) -> int:
@@ -208,7 +215,8 @@ class TemporalSignaller:
                 answer = await self._client.workflow_service.describe_task_queue(request, timeout=RPC_TIMEOUT)
             except RPCError:
                 return 0
-            queued += answer.stats.approximate_backlog_count if answer.pollers else 0
+            if answer.pollers:
+                queued += answer.stats.approximate_backlog_count
         return queued
 
     async def _runs(self, query: str) -> AsyncIterator[tuple[OrderRef, WorkflowExecution]]:
@@ -219,13 +227,14 @@ class TemporalSignaller:
                 except ValueError:
                     continue  # not our workflow, despite its search attributes
         except RPCError as error:
-            raise NotAccepted(_text(error), affects_all=error.status not in OF_ONE_ORDER) from None
+            raise _not_accepted(error) from None
 
 
 def _lacks_namespace(error: RPCError) -> bool:
-    """Only the details tell a missing namespace from a missing run, because the message may quote the order's id."""
+    """True if a NOT_FOUND is about Temporal's namespace. The message is no help, as it may quote the order's id."""
     return any(detail.Is(NamespaceNotFoundFailure.DESCRIPTOR) for detail in error.grpc_status.details)
 
 
-def _text(error: RPCError) -> str:
-    return f"Temporal answered {error.status.name}: {error.message}"
+def _not_accepted(error: RPCError) -> NotAccepted:
+    text = f"Temporal answered {error.status.name}: {error.message}"
+    return NotAccepted(text, affects_all=error.status not in OF_ONE_ORDER)

@@ -27,7 +27,7 @@ _log = logging.getLogger(__name__)
 
 
 class Start:
-    """The starts on all clusters."""
+    """Holds back the signals for each cluster's orders until its streams have completed their first lists."""
 
     def __init__(self, index: Index, queue: WorkQueue, checkpoint: Checkpoint) -> None:
         self._index = index
@@ -38,7 +38,7 @@ class Start:
         self._compared: set[str] = set()
 
     def begin(self, cluster: str) -> None:
-        """Is called before the cluster's streams run."""
+        """Begins to hold the cluster's orders. Call it before the cluster's streams run."""
         self._held[cluster] = []
         self._listing.add(cluster)
 
@@ -47,17 +47,17 @@ class Start:
         if cluster in self._held:
             self._held[cluster] += unconverged
         else:
-            self._queue.cold(unconverged, ())
+            self._queue.add_to_backlog(unconverged, ())
 
     def is_over(self, cluster: str) -> bool:
         return cluster not in self._listing
 
     def undecided(self) -> set[OrderRef]:
-        """The orders that depend on a cluster whose lists are not complete."""
+        """Returns the orders that depend on a cluster whose first lists are not complete."""
         return {ref for cluster in self._listing for ref in self._orders(cluster)}
 
     def end(self, cluster: str) -> None:
-        """Is called when the cluster's streams have ended."""
+        """Forgets a cluster whose streams have ended."""
         self._listing.discard(cluster)
 
     async def run(self, cluster: str, streams: Sequence[Stream]) -> None:
@@ -65,35 +65,43 @@ class Start:
         began = time.monotonic()
         is_again = cluster in self._compared  # the loaded checkpoint is outdated by now
         self._compared.add(cluster)
+
+        # Orders that are not Ready wait only briefly for the lists.
         in_time = await _answered(streams, HELD_SECONDS)
-        early = self._held.pop(cluster)
-        self._queue.cold(early, ())
+        unconverged = self._held.pop(cluster)
+        self._queue.add_to_backlog(unconverged, ())
         if not await _answered(streams, COMPARED_SECONDS - HELD_SECONDS):
             self._enqueue_ready(cluster, every=is_again)
             await _answered(streams)
-        waiting = (ref for ref in self._index.with_keystone_on(cluster) if cluster and not self._index.is_ready(ref))
-        self._queue.cold((), [*waiting, *(() if in_time else early)])
+
+        # All lists are complete now. An order that was reconciled before may have missed the loss of a child.
+        once_more: list[OrderRef] = []
+        if cluster:
+            once_more += [ref for ref in self._index.with_keystone_on(cluster) if not self._index.is_ready(ref)]
+        if not in_time:
+            once_more += unconverged
+        self._queue.add_to_backlog((), once_more)
         signalled, orders = self._enqueue_ready(cluster, every=is_again)
         self._listing.discard(cluster)
-        own = [each for each in streams if each.cluster.name == cluster]
+        own = [stream for stream in streams if stream.cluster.name == cluster]
         _log.info(
             "watching %s: %d of %d kinds are served there, listed in %.1f s; %d of %d Ready orders are to be checked",
-            cluster_name(cluster), sum(each.served is True for each in own), len(own), time.monotonic() - began,
+            cluster_name(cluster), sum(stream.served is True for stream in own), len(own), time.monotonic() - began,
             signalled, orders,
         )  # fmt: skip
 
     def _orders(self, cluster: str) -> list[OrderRef]:
-        """The orders on the cluster, and those whose Keystone is there. The management cluster concerns all."""
+        """Returns the orders on the cluster, and those whose Keystone is there. For the management cluster: all."""
         beside = self._index.with_keystone_on(cluster)
         return [ref for ref in self._index if cluster in ("", ref.cluster) or ref in beside]
 
     def _enqueue_ready(self, cluster: str, *, every: bool) -> tuple[int, int]:
-        """Returns how many Ready orders were enqueued, and of how many. Each cluster's start compares its own."""
-        others = self._listing - {cluster}
+        """Enqueues the Ready orders that differ from the checkpoint, or `every` one. Returns how many, of how many."""
+        others = self._listing - {cluster}  # their own starts compare their orders
         ready = [ref for ref in self._orders(cluster) if self._index.is_ready(ref) and ref.cluster not in others]
         changed = self._checkpoint.changed(ready)
         wanted = changed if self._checkpoint.is_current and not every else ready
-        self._queue.cold((), sorted(map(self._index.names.served, wanted), key=lambda ref: ref.workflow_id))
+        self._queue.add_to_backlog((), sorted(map(self._index.names.served, wanted), key=lambda ref: ref.workflow_id))
         self._queue.prefer(changed)
         return len(wanted), len(ready)
 

@@ -46,7 +46,7 @@ class Stranded:
                 level = logging.WARNING
 
     async def _search_and_move(self, seconds: float) -> None:
-        """Takes this long, because an order may enter the index later, when its cluster has been listed."""
+        """Lists the stranded runs once, and moves each whose order is in the index, or enters it within `seconds`."""
         next_search = time.monotonic() + seconds
         stranded = set(await self._signaller.stranded_runs())
         if stranded:

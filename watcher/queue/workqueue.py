@@ -60,7 +60,7 @@ class Rates:
 
 
 @dataclass
-class _Wanted:
+class _Signal:
     """A pending signal.
 
     of_child               all its events came from children
@@ -89,7 +89,11 @@ class _Wanted:
         else:
             self.unhealthy.add(origin)
 
-    def merge(self, other: _Wanted) -> None:
+    @property
+    def matters_when_ready(self) -> bool:
+        return not self.irrelevant_when_ready or bool(self.unhealthy)
+
+    def merge(self, other: _Signal) -> None:
         """Folds the other signal's events into this signal."""
         self.fold = min(self.fold, other.fold)
         self.of_child = self.of_child and other.of_child
@@ -98,26 +102,26 @@ class _Wanted:
 
 
 class WorkQueue:
-    """The pending signals. `enqueue` and `cold` may be called at any time, and `run` sends the signals."""
+    """The pending signals. `enqueue` and `add_to_backlog` may be called at any time, and `run` sends the signals."""
 
     def __init__(self, signaller: Signaller, index: Index, rates: Rates | None = None) -> None:
         self._signaller = signaller
         self._index = index
         self._rates = rates or Rates()
-        self._wanted: dict[OrderRef, _Wanted] = {}
-        self._in_flight: dict[OrderRef, _Wanted] = {}
+        self._pending: dict[OrderRef, _Signal] = {}
+        self._in_flight: dict[OrderRef, _Signal] = {}
         self._signalled_at: dict[OrderRef, float] = {}
         self._queue: list[tuple[float, int, OrderRef]] = []
         self._count = itertools.count()
         self._due = Turns()
         self._backlog = Backlog(index)
         self._wake = asyncio.Event()
-        self._refused = ""
-        self._taken_at = 0.0
+        self._last_error = ""
+        self._accepted_at = 0.0
 
     @property
     def pending(self) -> int:
-        return len(self._wanted) + len(self._in_flight)
+        return len(self._pending) + len(self._in_flight)
 
     @property
     def backlog(self) -> int:
@@ -126,23 +130,23 @@ class WorkQueue:
     @property
     def unsent(self) -> set[OrderRef]:
         """The orders with a pending signal."""
-        return {*self._wanted, *self._in_flight}
+        return {*self._pending, *self._in_flight}
 
     def in_backlog(self, ref: OrderRef) -> bool:
         return ref in self._backlog
 
     @property
     def oldest(self) -> float:
-        """Age in seconds of the oldest pending signal, ignoring orders that Temporal rejects individually.
+        """The age in seconds of the oldest pending signal, without the orders that Temporal rejects individually."""
+        waiting = itertools.chain(self._pending.values(), self._in_flight.values())
+        times = [self._waits_since(signal) for signal in waiting if not signal.alone]
+        return time.monotonic() - min(times) if times else 0.0
 
-        A signal that only waits for the rate limit counts from the last one that Temporal accepted.
-        """
-        waiting = itertools.chain(self._wanted.values(), self._in_flight.values())
-        since = min(
-            (each.since if each.attempts else max(each.since, self._taken_at) for each in waiting if not each.alone),
-            default=None,
-        )
-        return 0.0 if since is None else time.monotonic() - since
+    def _waits_since(self, signal: _Signal) -> float:
+        if signal.attempts:
+            return signal.since
+        # It only waits for the rate limit, which is no fault as long as Temporal accepts other signals.
+        return max(signal.since, self._accepted_at)
 
     def enqueue(
         self,
@@ -164,52 +168,53 @@ class WorkQueue:
             if not irrelevant_when_ready and origin is None:  # any other signal may be dropped later
                 self._backlog.discard(ref)
             due = max(now, self._signalled_at.get(ref, 0.0) + fold)
-            wanted = self._wanted.get(ref)
-            if wanted is None:
-                wanted = _Wanted(now, due, fold)
-                wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin)
-                self._want(ref, wanted)
+            signal = self._pending.get(ref)
+            if signal is None:
+                signal = _Signal(now, due, fold)
+                signal.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin)
+                self._schedule(ref, signal)
                 continue
             metrics.SIGNALS.add(1, {"outcome": "folded"})
-            wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin)
-            if fold < wanted.fold:
-                wanted.fold = fold
-                if not wanted.attempts and due < wanted.due:
-                    wanted.due = due
-                    self._want(ref, wanted)
+            signal.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin)
+            if fold < signal.fold:  # an event that is not a child's brings the signal forward
+                signal.fold = fold
+                if not signal.attempts and due < signal.due:
+                    signal.due = due
+                    self._schedule(ref, signal)
 
-    def cold(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
-        """Adds orders to the backlog. Unconverged ones go first, the others at `Rates.cold`."""
+    def add_to_backlog(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
+        """Schedules signals without an event: first for unconverged orders, then for the others at `Rates.cold`."""
         self._backlog.add(unconverged, converged)
 
     def prefer(self, orders: Sequence[OrderRef]) -> None:
-        """Moves these orders ahead of their tenant's other converged ones in the backlog."""
+        """Moves these Ready orders to the front of their tenant's queue in the backlog."""
         self._backlog.prefer(orders)
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._feed())
-            bucket, slots = _Bucket(self._rates.per_second), asyncio.Semaphore(self._rates.concurrency)
+            bucket = _Bucket(self._rates.per_second)
+            slots = asyncio.Semaphore(self._rates.concurrency)
             while True:
                 ref = await self._next()
                 await bucket.take()
                 await slots.acquire()
-                self._in_flight[ref] = self._wanted.pop(ref)
+                self._in_flight[ref] = self._pending.pop(ref)
                 self._due.discard(ref)
                 group.create_task(self._send(ref)).add_done_callback(lambda _: slots.release())
 
     async def _next(self) -> OrderRef:
-        """Waits until a signal is due. It stays in `_wanted`, so that further events fold into it."""
+        """Waits until a signal is due. It stays in `_pending`, so that further events fold into it."""
         while True:
             self._wake.clear()
             self._collect_due()
             while ref := self._due.pop():
-                wanted = self._wanted[ref]
-                if self._waits(ref, wanted):
-                    wanted.due = time.monotonic() + _HELD_SECONDS
-                    heapq.heappush(self._queue, (wanted.due, next(self._count), ref))
-                elif wanted.irrelevant_when_ready and not wanted.unhealthy and self._index.is_ready(ref):
-                    del self._wanted[ref]
+                signal = self._pending[ref]
+                if self._is_held(ref, signal):
+                    signal.due = time.monotonic() + _HELD_SECONDS
+                    heapq.heappush(self._queue, (signal.due, next(self._count), ref))
+                elif not signal.matters_when_ready and self._index.is_ready(ref):
+                    del self._pending[ref]
                     metrics.SIGNALS.add(1, {"outcome": "forgotten"})
                 else:
                     return ref
@@ -223,64 +228,75 @@ class WorkQueue:
     def _collect_due(self) -> None:
         while self._queue and self._queue[0][0] <= time.monotonic():
             due, _, ref = heapq.heappop(self._queue)
-            wanted = self._wanted.get(ref)
-            if wanted is not None and wanted.due == due and ref not in self._in_flight:  # otherwise it is stale
+            signal = self._pending.get(ref)
+            if signal is not None and signal.due == due and ref not in self._in_flight:  # otherwise it is stale
                 self._due.add(ref, self._index.tenant(ref), first=self._index.statistics.is_pressing(ref))
 
-    def _waits(self, ref: OrderRef, wanted: _Wanted) -> bool:
-        held = time.monotonic() - wanted.since < self._rates.hold
-        return wanted.of_child and held and self._index.is_unreported(ref)
+    def _is_held(self, ref: OrderRef, signal: _Signal) -> bool:
+        """True while events of children wait for the order's status, because its steps are watching them anyway."""
+        is_recent = time.monotonic() - signal.since < self._rates.hold
+        return signal.of_child and is_recent and self._index.is_unreported(ref)
 
     async def _send(self, ref: OrderRef) -> None:
-        wanted = self._in_flight[ref]
+        signal = self._in_flight[ref]
         signalled_at = time.monotonic()
         try:
             outcome = await self._signaller.send_signal(ref, self._index.plane(ref))
         except NotAccepted as error:
-            self._keep(ref, wanted, error)
+            self._retry_later(ref, signal, error)
         else:
-            metrics.SIGNAL_LATENCY.record(time.monotonic() - wanted.since)
-            self._taken(outcome)
+            metrics.SIGNAL_LATENCY.record(time.monotonic() - signal.since)
+            self._record_accepted(outcome)
         finally:
             del self._in_flight[ref]
             self._signalled_at[ref] = signalled_at
             self._forget_later(ref, signalled_at)
-            if again := self._wanted.get(ref):
+            if again := self._pending.get(ref):
                 again.due = max(again.due, signalled_at + again.fold)
-                self._want(ref, again)
+                self._schedule(ref, again)
 
-    def _want(self, ref: OrderRef, wanted: _Wanted) -> None:
-        self._wanted[ref] = wanted
+    def _schedule(self, ref: OrderRef, signal: _Signal) -> None:
+        self._pending[ref] = signal
         if ref not in self._in_flight:
-            heapq.heappush(self._queue, (wanted.due, next(self._count), ref))
+            heapq.heappush(self._queue, (signal.due, next(self._count), ref))
             self._wake.set()
 
-    def _keep(self, ref: OrderRef, wanted: _Wanted, error: NotAccepted) -> None:
-        limit, now = doubled(self._rates.first_pause, wanted.attempts, self._rates.longest_pause), time.monotonic()
-        if meanwhile := self._wanted.get(ref):
-            wanted.merge(meanwhile)
+    def _retry_later(self, ref: OrderRef, signal: _Signal, error: NotAccepted) -> None:
+        limit = doubled(self._rates.first_pause, signal.attempts, self._rates.longest_pause)
+        now = time.monotonic()
+        if meanwhile := self._pending.get(ref):
+            signal.merge(meanwhile)
         # If other signals were accepted since the last rejection, the cause is this order, regardless of the error.
-        wanted.alone = wanted.alone or not error.affects_all or 0 < wanted.refused_at < self._taken_at
-        wanted.due, wanted.attempts, wanted.refused_at = now + limit * random.uniform(0.5, 1), wanted.attempts + 1, now
-        self._wanted[ref] = wanted
+        others_accepted = 0 < signal.refused_at < self._accepted_at
+        if others_accepted or not error.affects_all:
+            signal.alone = True
+        signal.due = now + limit * random.uniform(0.5, 1)
+        signal.attempts = signal.attempts + 1
+        signal.refused_at = now
+        self._pending[ref] = signal
         metrics.SIGNALS.add(1, {"outcome": "refused"})
-        known = wanted.attempts > 1 if wanted.alone else str(error) == self._refused
-        text, more = "the signal for %s was not accepted and is retried: %s", {"order": ref.workflow_id}
-        _log.log(logging.DEBUG if known else logging.WARNING, text, ref.workflow_id, error, extra=more)
-        if not wanted.alone:
-            self._refused = str(error)
 
-    def _taken(self, outcome: str) -> None:
+        # An outage is logged once for all orders, and an order's own problem once for that order.
+        if signal.alone:
+            is_repeated = signal.attempts > 1
+        else:
+            is_repeated = str(error) == self._last_error
+            self._last_error = str(error)
+        level = logging.DEBUG if is_repeated else logging.WARNING
+        text = "the signal for %s was not accepted and is retried: %s"
+        _log.log(level, text, ref.workflow_id, error, extra={"order": ref.workflow_id})
+
+    def _record_accepted(self, outcome: str) -> None:
         metrics.SIGNALS.add(1, {"outcome": outcome})
-        self._taken_at = time.monotonic()
-        if not self._refused:
+        self._accepted_at = time.monotonic()
+        if not self._last_error:
             return
-        self._refused = ""
-        _log.info("Temporal accepts signals again; %d were kept", len(self._wanted))
-        for ref, wanted in self._wanted.items():
-            if wanted.attempts and not wanted.alone:
-                wanted.due = min(wanted.due, time.monotonic())
-                self._want(ref, wanted)
+        self._last_error = ""
+        _log.info("Temporal accepts signals again; %d were kept", len(self._pending))
+        for ref, signal in self._pending.items():
+            if signal.attempts and not signal.alone:
+                signal.due = min(signal.due, time.monotonic())
+                self._schedule(ref, signal)
 
     def _forget_later(self, ref: OrderRef, signalled_at: float) -> None:
         """Forgets the time of a signal once its folding interval has ended."""
@@ -294,7 +310,8 @@ class WorkQueue:
 
     async def _feed(self) -> None:
         """Moves orders from the backlog to the queue while the queue is short."""
-        busy, asked_at = False, time.monotonic()
+        busy = False
+        asked_at = time.monotonic()
         while True:
             self._collect_due()
             if not self.backlog:
@@ -306,23 +323,24 @@ class WorkQueue:
                 self.enqueue([ref])
             else:
                 if time.monotonic() - asked_at >= 1:
-                    busy, asked_at = await self._signaller.queued_tasks() > _BUSY_TASKS, time.monotonic()
+                    busy = await self._signaller.queued_tasks() > _BUSY_TASKS
+                    asked_at = time.monotonic()
                 await asyncio.sleep(max(1 / self._rates.cold, 1 if busy else 0))
                 if ref := self._backlog.converged.pop():
                     self.enqueue([ref])
 
 
 class _Bucket:
-    """A token bucket that holds a second's worth."""
+    """A token bucket that allows `per_second` signals a second, and a burst of that many."""
 
     def __init__(self, per_second: float) -> None:
         self._per_second = per_second
-        self._held = per_second
+        self._tokens = per_second
         self._at = time.monotonic()
 
     async def take(self) -> None:
         now = time.monotonic()
-        self._held = min(self._per_second, self._held + (now - self._at) * self._per_second) - 1
+        self._tokens = min(self._per_second, self._tokens + (now - self._at) * self._per_second) - 1
         self._at = now
-        if self._held < 0:
-            await asyncio.sleep(-self._held / self._per_second)
+        if self._tokens < 0:
+            await asyncio.sleep(-self._tokens / self._per_second)

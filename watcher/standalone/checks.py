@@ -1,4 +1,4 @@
-"""What `run` checks before the programs' own checks: a cluster without the chart, and a second installation."""
+"""The first checks of `c5c3-orders run`: the cluster has what the chart would create, and no other installation."""
 
 from __future__ import annotations
 
@@ -6,14 +6,16 @@ import asyncio
 import logging
 import shlex
 from contextlib import suppress
+from functools import partial
 
-from activities.clients.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from watcher.leader import NAME
 from watcher.standalone.lease import beside_external_message
-from worker.checks import CannotStart, renewal
+from worker.checks import renewal
 from worker.cli import FILES
 from worker.runtime.installation import Installation
+from worker.runtime.startup import CannotStart, is_served, until_answered
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE, Kind
 from workflows.declaration.kind import Registry
 
@@ -25,57 +27,50 @@ _log = logging.getLogger("run")
 
 async def check_prepared(cluster: Cluster, namespace: str, registry: Registry) -> None:
     """Raises CannotStart with the commands that create what the chart would have created."""
-    await _answers(cluster, namespace)
+    await _wait_for_cluster(cluster, namespace)
     crds = FILES / "deploy" / "crds"
-    missing, commands = [], []
+    missing = []
+    commands = []
     with suppress(ClusterError):  # the product's role cannot read every namespace
         if await cluster.get(NAMESPACE, None, namespace) is None:
             missing.append(f"the namespace {namespace}")
             commands.append(f"kubectl create namespace {namespace}")
     orders = [kind for kind in registry.definitions() if kind != CONTROL_PLANE]
-    if not all([await _is_served(cluster, kind, namespace) for kind in orders]):
+    if any([await _lacks_crd(cluster, kind, namespace) for kind in orders]):
         missing.append("the definitions of the orders")
         files = (crds, FILES / "deploy" / "rbac" / "people.yaml")
-        commands.append("kubectl apply --server-side " + " ".join(f"-f {shlex.quote(str(each))}" for each in files))
+        commands.append("kubectl apply --server-side " + " ".join(f"-f {shlex.quote(str(file))}" for file in files))
     # Separately, because this definition must not replace CobaltCore's.
-    if not await _is_served(cluster, CONTROL_PLANE, namespace):
+    if await _lacks_crd(cluster, CONTROL_PLANE, namespace):
         missing.append("the definition of ControlPlane")
         commands.append(f"kubectl apply --server-side -f {shlex.quote(str(crds / 'upstream' / 'controlplanes.yaml'))}")
     if missing:
         raise CannotStart(f"the cluster lacks {', '.join(missing)}. Run: {' && '.join(commands)}")
 
 
-async def _answers(cluster: Cluster, namespace: str) -> None:
-    end = asyncio.get_running_loop().time() + _PATIENCE_SECONDS
-    while True:
-        try:
-            await cluster.get(LEASE, namespace, NAME)
-            return
-        except ClusterError as error:
-            if error.status == 403:
-                raise CannotStart(
-                    f"this login lacks rights ({error}): use a cluster administrator's, or one with the roles of"
-                    f" {FILES}/deploy/rbac"
-                ) from None
-            if not error.transient or asyncio.get_running_loop().time() >= end:
-                raise CannotStart(f"the cluster cannot be used ({error}): check --kubeconfig and --context") from None
-            _log.warning("waiting for the cluster: %s", error)
-        await asyncio.sleep(3)
-
-
-async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool:
-    """A missing right counts as served. The programs' checks report it."""
+async def _wait_for_cluster(cluster: Cluster, namespace: str) -> None:
+    request = partial(cluster.get, LEASE, namespace, NAME)
     try:
-        await cluster.list(kind, namespace, metadata_only=True)
-    except NotServed:
-        return False
+        await until_answered(request, patience=_PATIENCE_SECONDS, pause=3, longest_pause=3)
+    except ClusterError as error:
+        if error.status == 403:
+            raise CannotStart(
+                f"this login lacks rights ({error}): use a cluster administrator's, or one with the roles of"
+                f" {FILES}/deploy/rbac"
+            ) from None
+        raise CannotStart(f"the cluster cannot be used ({error}): check --kubeconfig and --context") from None
+
+
+async def _lacks_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool:
+    try:
+        return not await is_served(cluster, kind, namespace)
     except ClusterError as error:
         if error.status != 403:
             raise
-    return True
+        return False  # the checks of worker and watcher report the missing right
 
 
-class Others:
+class OtherInstallations:
     """The installations whose Lease is in another namespace than ours. They would serve the same orders."""
 
     def __init__(self, cluster: Cluster, namespace: str) -> None:
@@ -85,7 +80,7 @@ class Others:
         self._may_list = True
 
     async def check(self, *, take_over: bool) -> None:
-        """Raises CannotStart unless each is a stopped `run`, or is stopped and taken over."""
+        """Raises CannotStart if one of them is running, or has an external Temporal and `take_over` is False."""
         for lease in await self._leases():
             namespace = lease["metadata"]["namespace"]
             if not Installation.of(lease).is_run and not take_over:
@@ -101,7 +96,7 @@ class Others:
             self._stopped.add(lease["metadata"]["resourceVersion"])
 
     async def started(self) -> str:
-        """Waits until one of them writes its Lease, and describes that. They cannot find ours."""
+        """Waits until one of them writes its Lease, and returns a message. It cannot see our Lease, so we must stop."""
         while True:
             with suppress(ClusterError):
                 for meta in (lease["metadata"] for lease in await self._leases()):
@@ -110,8 +105,10 @@ class Others:
             await asyncio.sleep(_OTHERS_SECONDS)
 
     async def _leases(self) -> list[Object]:
+        if not self._may_list:
+            return []
         try:
-            leases = (await self._cluster.list(LEASE, name=NAME))["items"] if self._may_list else []
+            leases = (await self._cluster.list(LEASE, name=NAME))["items"]
         except ClusterError as error:
             if error.status != 403:
                 raise

@@ -15,9 +15,10 @@ from datetime import UTC, datetime
 
 from activities.clients.kube.cluster import Cluster, Object
 from watcher.leader import NAME, Leader
-from worker.checks import CannotStart
 from worker.runtime.installation import Installation
+from worker.runtime.startup import CannotStart
 from worker.settings import LONGEST_STEP_SECONDS
+from workflows.reconcile import times
 
 
 class SoleLeader(Leader):
@@ -43,7 +44,7 @@ class SoleLeader(Leader):
         """Waits for the Lease, and passes each reason to `waiting`. Raises CannotStart."""
         while True:
             self._renewed_at = time.monotonic()
-            if await self._try():
+            if await self._acquire_or_renew():
                 break
             if self._error and not self._error.transient:
                 raise CannotStart(
@@ -63,44 +64,47 @@ class SoleLeader(Leader):
                 while self._holder == self._identity:
                     await asyncio.sleep(self._renew / 2)
                     began = asyncio.get_running_loop().time()
-                    if await self._try():
+                    if await self._acquire_or_renew():
                         limit.reschedule(began + allowed)
                 return f"{self._where} was taken by {self._holder or 'another installation'}"
         return f"{self._where} could not be renewed for {allowed:g} s"
 
     def seconds_until_alone(self) -> float:
-        """How long the steps of a replaced installation may still run: its watcher stops before its workers do."""
+        """Returns how long a replaced installation's steps may still run. Its watcher stops before its workers."""
         if self._previous is None or Installation.of(self._previous).is_run:
             return 0
-        renewed = (self._previous.get("spec") or {}).get("renewTime")
-        age = (datetime.now(UTC) - datetime.fromisoformat(renewed)).total_seconds() if renewed else 0
+        renewed = times.parsed((self._previous.get("spec") or {}).get("renewTime") or "")
+        age = (datetime.now(UTC) - renewed).total_seconds() if renewed else 0
         return max(0, LONGEST_STEP_SECONDS - max(0, age))
 
     def _why_waiting(self) -> str:
-        if self._previous is None or self._trouble:
+        if self._previous is None or self._is_failing:
             return f"waiting for {self._where}"
         if Installation.of(self._previous).is_run:
             return f"waiting for {self._where}, which another run holds: {self._holder}"
         return f"waiting for {self._where}, which {self._holder} holds: stop that installation's watchers and workers"
 
     def _may_create(self) -> bool:
-        """The holder of a deleted Lease goes on serving, and creates it again."""
+        # The holder of a deleted Lease goes on serving and creates it again, so its term has to run out first.
         return self._is_free()
 
+    def _observe(self, lease: Object) -> None:
+        super()._observe(lease)
+        if self._holder != self._identity and not self.leading:
+            self._previous = lease
+
     def _may_take(self, lease: Object) -> bool:
-        free = super()._may_take(lease)
         if self._holder == self._identity:
             return True
         if self.leading:
             return False  # another process has served the orders meanwhile
-        self._previous = lease
         if not Installation.of(lease).is_run and not self._take_over:
             raise CannotStart(beside_external_message(lease))
-        return free
+        return self._is_free()
 
 
 def beside_external_message(lease: Object) -> str:
-    """Why `run` does not start beside the installation of this Lease, which has an external Temporal."""
+    """Returns why `run` does not start beside this Lease's installation, which has an external Temporal."""
     address = Installation.of(lease).temporal_address
     temporal = f"the Temporal at {address}" if address else "an external Temporal"
     return (

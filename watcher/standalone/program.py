@@ -29,25 +29,24 @@ from watcher import metrics
 from watcher import program as watcher
 from watcher.health import Health
 from watcher.queue.signals import TemporalSignaller
-from watcher.standalone.checks import Others, check_prepared
+from watcher.standalone.checks import OtherInstallations, check_prepared
 from watcher.standalone.lease import SoleLeader
 from watcher.standalone.server import HOST, TemporalServer, choose_port, find_program, shorten_retention
 from watcher.standalone.settings import HTTP_PORT, RunOptions, RunSettings
 from worker import checks as worker_checks
 from worker import health
 from worker import program as worker
-from worker.checks import CannotStart
 from worker.cli import kubeconfig
 from worker.runtime import start, temporal
 from worker.runtime.installation import RUN, Installation
+from worker.runtime.startup import CannotStart, Stopped, on_stop_signal, unless_stopped
 from worker.runtime.telemetry import providers
-from workflows.api.kinds import CREDENTIAL_ROTATION
 from workflows.declaration.kind import Registry
-from workflows.registry import REGISTRY, with_planes
+from workflows.registry import served_kinds
 
 _log = logging.getLogger("run")
 
-_EXPECTED = (CannotStart, watcher_checks.CannotStart, BadKubeconfig, ClusterError, temporal.TemporalUnusable, RPCError)
+_EXPECTED = (CannotStart, BadKubeconfig, ClusterError, temporal.TemporalUnusable, RPCError)
 
 
 def run(settings: RunSettings, options: RunOptions) -> NoReturn:
@@ -77,13 +76,13 @@ class _Run:
         self._parts: list[asyncio.Task[None]] = []
 
     async def until_exit(self) -> None:
-        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup ignores it
-                asyncio.get_running_loop().add_signal_handler(number, self._request_stop)
+        on_stop_signal(self._request_stop)
+        if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # nohup ignores it
+            asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._request_stop)
         code = 0
         try:
-            clusters = await worker.unless_stopped(self._stop, self._start())
-        except worker.Stopped:
+            clusters = await unless_stopped(self._stop, self._start())
+        except Stopped:
             _log.info("stop requested during startup")
         except Exception as error:
             _report(error)
@@ -95,7 +94,7 @@ class _Run:
         start.leave(code)
 
     async def _start(self) -> Clusters:
-        """Everything before the worker. Returns the worker's clients."""
+        """Starts everything but the worker, and returns the worker's clients."""
         settings = self._settings
         self._server = TemporalServer(find_program())
         await self._serve_http()
@@ -115,8 +114,9 @@ class _Run:
 
         self._report_step("starting Temporal")
         await self._server.start(self._options, settings.temporal_namespace)
-        self._essential(self._server.ended())
-        self._settings = settings = settings.model_copy(update={"temporal_address": self._server.address})
+        self._start_part(self._server.ended())
+        settings = settings.model_copy(update={"temporal_address": self._server.address})
+        self._settings = settings
         client = await temporal.connect(settings, identity=self._identity, runtime=self._telemetry.runtime, wait=False)
         await temporal.check_search_attributes(client)
         namespace_id = await shorten_retention(client)
@@ -126,13 +126,14 @@ class _Run:
 
         signaller = TemporalSignaller(client, settings.task_queue)
         registry = self._registry(planes=bool(settings.serve_planes))
-        self._essential(self._watch(for_watcher, signaller, registry, namespace_id))
+        self._start_part(self._watch(for_watcher, signaller, registry, namespace_id))
         _log.info("Temporal is at %s, and its UI at %s", self._server.address, self._server.ui)
         return Clusters(for_worker, settings.clusters_namespace)
 
     async def _take_lease(self, cluster: Cluster) -> SoleLeader:
-        namespace, take_over = self._settings.operator_namespace, self._options.take_over
-        others = Others(cluster, namespace)
+        namespace = self._settings.operator_namespace
+        take_over = self._options.take_over
+        others = OtherInstallations(cluster, namespace)
         await others.check(take_over=take_over)
         in_pod = "KUBERNETES_SERVICE_HOST" in os.environ
         installation = Installation(
@@ -140,8 +141,8 @@ class _Run:
         )
         self._leader = leader = SoleLeader(cluster, namespace, self._identity, installation, take_over=take_over)
         await leader.acquire(self._report_step)
-        self._essential(leader.keep())
-        self._essential(others.started())
+        self._start_part(leader.keep())
+        self._start_part(others.started())
         if seconds := leader.seconds_until_alone():
             self._report_step(f"waiting {seconds:.0f} s for the last steps of the replaced installation")
             await asyncio.sleep(seconds)
@@ -156,7 +157,7 @@ class _Run:
         try:
             registry = self._registry(planes=True)
             await worker.serve(self._settings, registry, self._telemetry, clusters, self._worker_readiness, self._stop)
-        except worker.Stopped:
+        except Stopped:
             _log.info("stop requested during startup")
         except Exception as error:
             _report(error)
@@ -173,7 +174,7 @@ class _Run:
         if self._leader:
             await self._leader.release()
 
-    def _essential(self, part: Coroutine[Any, Any, str]) -> None:
+    def _start_part(self, part: Coroutine[Any, Any, str]) -> None:
         """Runs a part in the background. If it returns, with the cause, or fails, the process ends."""
 
         async def followed(ended: Awaitable[str]) -> None:
@@ -220,9 +221,9 @@ class _Run:
         return await kubeconfig.connect(file, self._options.context, person=False)
 
     def _registry(self, *, planes: bool) -> Registry:
-        """The worker always has the planes' workflow, because the run of a plane that is not served has to end."""
-        served = with_planes(self._settings.plane_namespaces) if planes else REGISTRY
-        return served if self._settings.serves_rotations else served.leaving(CREDENTIAL_ROTATION)
+        """Returns the served kinds. The worker always needs `planes`, so that the run of an unserved plane ends."""
+        namespaces = self._settings.plane_namespaces if planes else None
+        return served_kinds(namespaces, rotations=self._settings.serves_rotations)
 
 
 def _report(error: Exception) -> None:

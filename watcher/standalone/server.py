@@ -24,7 +24,7 @@ from temporalio.api.workflowservice.v1 import UpdateNamespaceRequest
 from temporalio.client import Client
 
 from watcher.standalone.settings import TEMPORAL_PORT, UI_PORT, RunOptions
-from worker.checks import CannotStart
+from worker.runtime.startup import CannotStart
 from workflows.run import search
 
 HOST = "127.0.0.1"
@@ -52,7 +52,7 @@ _log = logging.getLogger("temporal.server")
 
 
 def find_program() -> str:
-    """The path of `temporal`. Raises CannotStart."""
+    """Returns the path of `temporal`. Raises CannotStart."""
     program = shutil.which("temporal")
     if program is None:
         raise CannotStart(f"there is no program `temporal` on the PATH: {_GET_IT}")
@@ -60,25 +60,25 @@ def find_program() -> str:
 
 
 def choose_port(given: int | None, usual: int, option: str) -> int:
-    """A port that is free now: the given one, else the usual one, else any. Raises CannotStart."""
+    """Returns the given port. Without one, returns the usual port if it is free, or else any. Raises CannotStart."""
     try:
-        return _bound(usual if given is None else given)
+        return _try_port(usual if given is None else given)
     except OSError as error:
         if given is not None:
             cause = os.strerror(error.errno or 0)
             raise CannotStart(f"cannot listen on {HOST}:{given} ({cause}): change {option}") from None
-    port = _bound(0)
+    port = _try_port(0)
     _log.warning("another program listens on %s:%d, so port %d is used instead", HOST, usual, port)
     return port
 
 
-def _bound(port: int) -> int:
+def _try_port(port: int) -> int:
     with socket.create_server((HOST, port)) as listener:
         return int(listener.getsockname()[1])
 
 
 class TemporalServer:
-    """One start of the server. `address` and `ui` are set by `start`."""
+    """The child process `temporal server start-dev`. `start` sets `address` and `ui`."""
 
     def __init__(self, program: str) -> None:
         self.address = ""
@@ -122,7 +122,7 @@ class TemporalServer:
         return f"Temporal was ended by signal {-code}" if code < 0 else f"Temporal ended with exit code {code}"
 
     def kill(self) -> None:
-        """Returns when the ports are free. The server has nothing to save."""
+        """Kills the server, which has nothing to save, and returns when its ports are free."""
         if self._guard is not None:
             with suppress(ProcessLookupError, PermissionError):  # macOS refuses a group of ended processes
                 os.killpg(self._guard.pid, signal.SIGKILL)
@@ -131,10 +131,10 @@ class TemporalServer:
 
     def _help(self) -> str:
         argv = [self._program, "server", "start-dev", "--help"]
-        shown = subprocess.run(
+        result = subprocess.run(
             argv, stdin=subprocess.DEVNULL, capture_output=True, env=_environment(), timeout=_START_SECONDS, check=False
         )
-        return shown.stdout.decode(errors="replace")
+        return result.stdout.decode(errors="replace")
 
     def _spawn(self, flags: list[str]) -> None:
         self._guard = subprocess.Popen(
@@ -181,7 +181,7 @@ def _flags(namespace: str) -> list[str]:
 
 
 def _environment() -> dict[str, str]:
-    """Ours, without the settings of another Temporal. A version manager's shim needs the rest."""
+    """Returns our environment without the settings of another Temporal. A version manager's shim needs the rest."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("TEMPORAL_", "C5C3_"))}
     # Without USER, the server does not start for a uid that has no passwd entry.
     return {"USER": "c5c3", **kept}

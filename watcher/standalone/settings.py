@@ -47,7 +47,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def port(text: str) -> int:
-    """argparse names this function in its message about a bad value."""
+    """Parses a port number. The function's name appears in argparse's message about a bad value."""
     if not 0 <= int(text) <= 65535:
         raise ValueError(text)
     return int(text)

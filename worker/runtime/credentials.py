@@ -32,7 +32,9 @@ class TemporalCredentials:
 def read(settings: ConnectionSettings) -> TemporalCredentials:
     """Reads the current credentials. Certificates or an API key imply TLS."""
     try:
-        api_key, ca, (cert, key) = _api_key(settings), _authority(settings.temporal_tls_ca), _pair(settings)
+        api_key = _api_key(settings)
+        ca = _authority(settings.temporal_tls_ca)
+        (cert, key) = _pair(settings)
     except OSError as error:
         raise BadCredentials(f"{error.filename} cannot be read ({error.strerror}): mount the Secret with it") from None
     domain = settings.temporal_tls_server_name
@@ -63,7 +65,8 @@ def _authority(file: Path | None) -> bytes | None:
 
 
 def _pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, None]:
-    cert, key = settings.temporal_tls_cert, settings.temporal_tls_key
+    cert = settings.temporal_tls_cert
+    key = settings.temporal_tls_key
     if cert is None or key is None:
         return None, None
     pair = _pem("C5C3_TEMPORAL_TLS_CERT", cert), _pem("C5C3_TEMPORAL_TLS_KEY", key)
@@ -90,7 +93,8 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
 
     The text is matched because the SDK reports connection failures as plain RuntimeErrors.
     """
-    where, error = f"Temporal at {settings.temporal_address}", str(failed)
+    where = f"Temporal at {settings.temporal_address}"
+    error = str(failed)
     refused = isinstance(failed, RPCError) and failed.status in _REFUSED
     if refused or "code: Unauthenticated" in error or "code: PermissionDenied" in error:
         return (
@@ -121,10 +125,10 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
     return None
 
 
-def hint(failed: RPCError | RuntimeError, shown: TemporalCredentials) -> str:
+def hint(failed: RPCError | RuntimeError, credentials: TemporalCredentials) -> str:
     """Suggests a cause when the server drops the connection without a reason, as it also does during startup."""
     if "after connection" not in str(failed):
         return ""
-    if not shown.tls:
+    if not credentials.tls:
         return " (if it speaks TLS, set C5C3_TEMPORAL_TLS=true)"
     return " (if it asks for a client certificate, check C5C3_TEMPORAL_TLS_CERT)"

@@ -21,7 +21,7 @@ _TERM = "c5c3.io/term"
 
 @dataclass(frozen=True)
 class Installation:
-    """Each field is an annotation: `temporal_address` is `c5c3.io/temporal-address`. Unknown values are empty.
+    """An installation's Temporal. Each field is an annotation of the Lease, such as `c5c3.io/temporal-address`.
 
     temporal               RUN for the Temporal that `c5c3-orders run` starts, otherwise EXTERNAL
     temporal_namespace_id  tells the Temporal of a `run` from another at the same address
@@ -43,18 +43,18 @@ class Installation:
         annotations = lease["metadata"].get("annotations") or {}
         if annotations.get(_TERM) != _term(lease):
             return cls()
-        return cls(**{each.name: annotations.get(_key(each.name), each.default) for each in fields(cls)})
+        return cls(**{field.name: annotations.get(_key(field.name), field.default) for field in fields(cls)})
 
     def named_in(self, lease: Object) -> Object:
-        """The Lease with the annotations of this installation, for the term that its spec has."""
-        ours = {_key(each.name): getattr(self, each.name) for each in fields(self)}
+        """Returns the Lease with this installation's annotations, marked as valid for the current holder's term."""
+        ours = {_key(field.name): getattr(self, field.name) for field in fields(self)}
         annotations = {**(lease["metadata"].get("annotations") or {}), **ours, _TERM: _term(lease)}
         kept = {key: value for key, value in annotations.items() if value or key not in ours}
         return {**lease, "metadata": {**lease["metadata"], "annotations": kept}}
 
 
 async def read(cluster: Cluster, namespace: str) -> Installation | None:
-    """The installation that holds the Lease, or held it last. None without a Lease. Raises ClusterError."""
+    """Returns the installation that holds the Lease or held it last, or None without a Lease. Raises ClusterError."""
     lease = await cluster.get(LEASE, namespace, WATCHER_LEASE)
     return Installation.of(lease) if lease else None
 
@@ -64,5 +64,5 @@ def _key(field: str) -> str:
 
 
 def _term(lease: Object) -> str:
-    """Every release counts each new holder."""
+    """Returns the number of the holder's term. It is `leaseTransitions`, which earlier releases count too."""
     return str((lease.get("spec") or {}).get("leaseTransitions") or 0)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 def version() -> str:
-    """The installed package's version, or `source` in a working copy."""
+    """Returns the installed package's version, or `source` in a working copy."""
     try:
         return importlib.metadata.version("c5c3-orders")
     except importlib.metadata.PackageNotFoundError:
@@ -16,8 +16,9 @@ def version() -> str:
 
 
 def code_digest() -> str:
-    """A digest of the code that decides what an order gets. Builds with one version number may differ in it."""
-    digest, root = hashlib.sha256(), Path(__file__).parents[2]
+    """Returns a digest of `workflows` and `activities`. Two builds with one version number may differ in it."""
+    digest = hashlib.sha256()
+    root = Path(__file__).parents[2]
     for package in ("workflows", "activities"):
         for file in sorted((root / package).rglob("*.py")):
             digest.update(file.read_bytes())

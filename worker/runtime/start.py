@@ -19,7 +19,7 @@ from worker.settings import BadSettings, S, describe, load
 
 
 def allow_deep_objects() -> None:
-    """Any user can store an object nested 10,000 levels deep. It must not break the lists and watches of its kind."""
+    """Raises the recursion limit, so that an object nested 10,000 levels deep does not break its kind's watch."""
     sys.setrecursionlimit(max(sys.getrecursionlimit(), 25_000))
 
 
@@ -31,7 +31,7 @@ def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose:
 
 
 def parser_for(settings: type[S], prog: str, purpose: str, without: Collection[str] = ()) -> argparse.ArgumentParser:
-    """A parser whose help lists the settings, except those named in `without`."""
+    """Returns a parser whose help lists the settings, except those named in `without`."""
     allow_deep_objects()
     parser = argparse.ArgumentParser(
         prog,

@@ -52,7 +52,7 @@ class TemporalUnusable(Exception):
 
 
 def data_converter(settings: ConnectionSettings) -> DataConverter:
-    """The converter for arguments, results and failures. It encrypts them if keys are configured."""
+    """Returns the converter for arguments, results and failures. It encrypts them if keys are configured."""
     if settings.payload_keys_dir is None:
         return pydantic_data_converter
     codec = Sealed(settings.payload_keys_dir, settings.payload_key)
@@ -80,16 +80,17 @@ async def connect(
     """
     if converter is None:
         converter = await asyncio.to_thread(data_converter, settings)
-    pause, proxy = 1.0, _proxy(settings.temporal_address)
+    pause = 1.0
+    proxy = _proxy(settings.temporal_address)
     route = f" through the proxy {proxy.target_host} (see HTTPS_PROXY and NO_PROXY)" if proxy else ""
     while True:
         try:
-            shown = await asyncio.to_thread(credentials.read, settings)
+            login = await asyncio.to_thread(credentials.read, settings)
             client = await Client.connect(
                 settings.temporal_address,
                 namespace=settings.temporal_namespace,
-                api_key=shown.api_key,
-                tls=shown.tls,
+                api_key=login.api_key,
+                tls=login.tls,
                 data_converter=converter,
                 interceptors=[Tracing()],
                 connect_timeout=timedelta(seconds=5),
@@ -106,13 +107,13 @@ async def connect(
                 raise TemporalUnusable(why) from None
             if not wait:
                 raise TemporalUnusable(
-                    f"Temporal at {settings.temporal_address} does not answer{route}{credentials.hint(error, shown)}"
+                    f"Temporal at {settings.temporal_address} does not answer{route}{credentials.hint(error, login)}"
                     f" ({_cause(error)}): is that its address?"
                 ) from None
             _log.warning(
                 "waiting for Temporal at %s%s, retrying in %g s: %s",
                 settings.temporal_address,
-                route + credentials.hint(error, shown),
+                route + credentials.hint(error, login),
                 pause,
                 _cause(error),
             )
@@ -127,18 +128,18 @@ async def follow_credentials(settings: ConnectionSettings, client: Client, use: 
     """
     while True:
         await asyncio.sleep(_POLL_SECONDS)
-        held = client.service_client.config
+        in_use = client.service_client.config
         try:
-            now = await asyncio.to_thread(credentials.read, settings)
-            if now.tls != held.tls:
+            on_disk = await asyncio.to_thread(credentials.read, settings)
+            if on_disk.tls != in_use.tls:
                 # Keep the converter, because a rotation of the payload keys may be in progress.
                 client = await connect(
-                    settings, identity=client.identity, runtime=held.runtime, converter=client.data_converter
+                    settings, identity=client.identity, runtime=in_use.runtime, converter=client.data_converter
                 )
                 use(client)
                 _log.info("the TLS files have changed: connected to Temporal with the new ones")
-            elif now.api_key != held.api_key:
-                client.api_key = now.api_key
+            elif on_disk.api_key != in_use.api_key:
+                client.api_key = on_disk.api_key
                 _log.info("the API key has changed: using the new one")
         except (BadCredentials, TemporalUnusable) as error:
             _log.warning("the new Temporal credentials cannot be used, keeping the previous ones: %s", error)
@@ -149,20 +150,20 @@ async def follow_credentials(settings: ConnectionSettings, client: Client, use: 
 
 async def check_search_attributes(client: Client) -> None:
     """Raises TemporalUnusable with the exact command when a search attribute is missing or of another type."""
-    answer = await _listed(client)
+    answer = await _list_search_attributes(client)
     if answer is None:
         return
-    there = {**answer.system_attributes, **answer.custom_attributes}
+    types = {**answer.system_attributes, **answer.custom_attributes}
     keyword = IndexedValueType.INDEXED_VALUE_TYPE_KEYWORD
     where = f"--address {client.service_client.config.target_host} --namespace {client.namespace}"
-    if other := [key.name for key in SEARCH if there.get(key.name, keyword) != keyword]:
+    if mistyped := [key.name for key in SEARCH if types.get(key.name, keyword) != keyword]:
         raise TemporalUnusable(
-            f"the search attributes {', '.join(other)} of Temporal namespace {client.namespace} are not of type"
+            f"the search attributes {', '.join(mistyped)} of Temporal namespace {client.namespace} are not of type"
             f" Keyword: use another namespace, or remove them with `temporal operator search-attribute remove {where} "
-            + " ".join(f"--name {name}" for name in other)
+            + " ".join(f"--name {name}" for name in mistyped)
             + "` and start again"
         )
-    if missing := [key.name for key in SEARCH if key.name not in there]:
+    if missing := [key.name for key in SEARCH if key.name not in types]:
         raise TemporalUnusable(
             f"Temporal namespace {client.namespace} lacks search attributes: run `temporal operator search-attribute"
             f" create {where} " + " ".join(f"--name {name} --type Keyword" for name in missing) + "` and start again"
@@ -180,9 +181,9 @@ async def beside(work: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
         await asyncio.wait([task])
 
 
-async def _listed(client: Client) -> ListSearchAttributesResponse | None:
-    """The search attributes, or None if the server will not list them. Retries while a new namespace propagates."""
-    for again in range(20, -1, -1):
+async def _list_search_attributes(client: Client) -> ListSearchAttributesResponse | None:
+    """Returns the search attributes, or None if the server refuses. Retries while a new namespace propagates."""
+    for retries_left in range(20, -1, -1):
         try:
             return await client.operator_service.list_search_attributes(
                 ListSearchAttributesRequest(namespace=client.namespace), retry=True, timeout=timedelta(seconds=10)
@@ -191,7 +192,7 @@ async def _listed(client: Client) -> ListSearchAttributesResponse | None:
             if error.status in _NOT_OFFERED:
                 _log.warning("the search attributes could not be checked: %s", error.message)
                 return None
-            if error.status != RPCStatusCode.NOT_FOUND or not again:
+            if error.status != RPCStatusCode.NOT_FOUND or not retries_left:
                 raise
         await asyncio.sleep(1)
     return None
@@ -214,7 +215,7 @@ async def _check_namespace(client: Client, settings: ConnectionSettings) -> None
 
 
 def _proxy(address: str) -> HttpConnectProxyConfig | None:
-    """As in other gRPC clients, HTTPS_PROXY applies with and without TLS."""
+    """Returns the proxy for this address. As in other gRPC clients, HTTPS_PROXY applies with and without TLS."""
     try:
         url = proxies.for_server(URL(f"https://{address}"), schemes=("http",))
     except proxies.BadProxy as error:
@@ -223,14 +224,17 @@ def _proxy(address: str) -> HttpConnectProxyConfig | None:
         raise TemporalUnusable(f"C5C3_TEMPORAL_ADDRESS {address!r} has no valid host: write HOST:PORT") from None
     if url is None:
         return None
-    login = (url.user, url.password or "") if url.user else None
+    password = url.password or ""
+    login = (url.user, password) if url.user else None
     return HttpConnectProxyConfig(f"{url.host_subcomponent}:{url.port}", login)
 
 
 def _cause(error: Exception) -> str:
-    """The cause in words. The SDK's text is a dump of nested Rust errors, with the innermost last."""
+    """Returns a short cause. The SDK's text is a dump of nested Rust errors, with the innermost last."""
     text = " ".join(str(error).split())
-    for pattern, words in _CAUSES.items():
-        if found := re.search(pattern, text):
-            return found.expand(words)
-    return str([text, *re.findall(r'"([^"]+)"', text)][-1])[-300:]
+    for pattern, cause in _CAUSES.items():
+        if match := re.search(pattern, text):
+            return match.expand(cause)
+    quoted: list[str] = re.findall(r'"([^"]+)"', text)
+    innermost = quoted[-1] if quoted else text
+    return innermost[-300:]

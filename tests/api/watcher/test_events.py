@@ -15,9 +15,10 @@ from deploy.local.part import Stack
 from tests.support.waiting import until
 from tests.support.watcher.objects import Object
 from tests.support.watcher.place import PLANE_NAMESPACE, Mine, Place, operator, place_on, quiet, watching, woken
-from watcher.checks import CannotStart, check_cluster
+from watcher.checks import check_cluster
 from watcher.leader import Leader
 from watcher.settings import WatcherSettings
+from worker.runtime.startup import CannotStart
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,

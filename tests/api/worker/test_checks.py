@@ -15,7 +15,8 @@ from activities.clients.kube.clusters import connect_management
 from deploy.local import kube, pki
 from deploy.local.part import Stack
 from worker import checks
-from worker.checks import REFERENCE_LEASE, CannotStart, check_cluster
+from worker.checks import REFERENCE_LEASE, check_cluster
+from worker.runtime.startup import CannotStart
 from worker.settings import WorkerSettings
 from workflows.registry import REGISTRY
 

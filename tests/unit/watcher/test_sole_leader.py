@@ -12,8 +12,8 @@ from tests.support import clock
 from tests.unit.watcher.test_leader import Leases
 from watcher.leader import NAME, Leader
 from watcher.standalone.lease import SoleLeader
-from worker.checks import CannotStart
 from worker.runtime.installation import EXTERNAL, RUN, Installation
+from worker.runtime.startup import CannotStart
 
 SYSTEM = "c5c3-system"
 

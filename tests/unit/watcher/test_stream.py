@@ -268,18 +268,18 @@ async def test_forbidden_says_which_right_is_missing_once(rig: Rig, caplog: pyte
 async def test_a_kind_that_is_not_served_is_asked_for_again_and_does_not_count(rig: Rig) -> None:
     rig.server.always = lambda: web.Response(status=404, text="404 page not found\n", content_type="text/plain")
     stream = rig.stream()
-    assert stream.counts, "not known yet"
+    assert stream.affects_readiness, "not known yet"
     await until(lambda: stream.served is False)
-    assert not stream.counts
+    assert not stream.affects_readiness
     await asyncio.sleep(0.7)
     assert rig.server.listed == 3, "once per unserved_pause"
     assert rig.ledger.lists == [], "a missing kind is never read as no objects"
     rig.server.always = None
     await until(lambda: stream.served)
-    assert stream.counts
+    assert stream.affects_readiness
     rig.server.always = lambda: web.Response(status=404, text="404 page not found\n", content_type="text/plain")
     rig.server.watches.clear()
-    assert stream.counts, "once served it counts for ever"
+    assert stream.affects_readiness, "once served it counts for ever"
 
 
 @clock.virtual
@@ -287,7 +287,7 @@ async def test_a_target_cluster_never_counts(rig: Rig) -> None:
     rig.target = client(rig.server.url, "edge-1")
     stream = rig.stream(cluster=rig.target)
     await until(lambda: stream.served)
-    assert not stream.counts
+    assert not stream.affects_readiness
 
 
 @pytest.mark.parametrize("version", ["", None])

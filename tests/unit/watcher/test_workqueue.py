@@ -234,7 +234,7 @@ async def test_only_an_order_that_exists_is_started(tower: Tower) -> None:
 @clock.virtual
 async def test_a_cold_start_signals_the_unconverged_first_and_the_rest_gently(tower: Tower) -> None:
     began = time.monotonic()
-    tower.queue.cold([ref(f"bad{n}") for n in range(15)], [ref(f"good{n}") for n in range(10)])
+    tower.queue.add_to_backlog([ref(f"bad{n}") for n in range(15)], [ref(f"good{n}") for n in range(10)])
     await asyncio.sleep(0.02)
     tower.queue.enqueue([ref("news")])
     await until(lambda: len(tower.signaller.signals) == 26)
@@ -252,7 +252,7 @@ async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgo
     orders = [ref(f"o{n}") for n in range(4)]
     for each in orders:
         tower.index.put(each, ("openstack", "cp"), ready=True)
-    tower.queue.cold([], orders)
+    tower.queue.add_to_backlog([], orders)
     tower.queue.enqueue([orders[2]], of_child=True, irrelevant_when_ready=True)
     tower.queue.enqueue([orders[3]], of_child=True, irrelevant_when_ready=True, origin="its Project")
     await until(lambda: not tower.queue.backlog and not tower.queue.pending)
@@ -262,7 +262,7 @@ async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgo
 @pytest.mark.parametrize("tower", [Rates(cold=5)], indirect=True)
 @clock.virtual
 async def test_an_event_of_an_order_of_the_backlog_signals_it_once(tower: Tower) -> None:
-    tower.queue.cold([], [ref(f"o{n}") for n in range(3)])
+    tower.queue.add_to_backlog([], [ref(f"o{n}") for n in range(3)])
     tower.queue.enqueue([ref("o2")])
     await until(lambda: not tower.queue.backlog and not tower.queue.pending)
     assert sorted(found.name for found in tower.signaller.signalled) == ["o0", "o1", "o2"]
@@ -282,7 +282,7 @@ async def test_tenants_take_turns(tower: Tower, cold: bool, plane: str, namespac
         tower.index.put(each, ("openstack", "cp"))
     tower.index.put(other, ("openstack", plane))
     if cold:
-        tower.queue.cold([*many, other], [])
+        tower.queue.add_to_backlog([*many, other], [])
     else:
         tower.queue.enqueue([*many, other])
     await until(lambda: len(tower.signaller.signals) >= 3)
@@ -302,7 +302,9 @@ async def test_deletions_and_due_rotations_go_first_only_among_their_tenants_ord
     ):
         tower.index.put(each, ("openstack", "cp"))
         tower.index.statistics.put(each, found)
-    tower.queue.cold([new, deleted, other], [due]) if cold else tower.queue.enqueue([new, due, deleted, other])
+    tower.queue.add_to_backlog([new, deleted, other], [due]) if cold else tower.queue.enqueue(
+        [new, due, deleted, other]
+    )
     await until(lambda: len(tower.signaller.signals) == 4)
     assert tower.signaller.signalled == [due, other, deleted, new]
 
@@ -311,7 +313,7 @@ async def test_deletions_and_due_rotations_go_first_only_among_their_tenants_ord
 @clock.virtual
 async def test_a_cold_start_yields_to_busy_workers(tower: Tower) -> None:
     tower.signaller.queued = 100
-    tower.queue.cold([], [ref(f"o{n}") for n in range(60)])
+    tower.queue.add_to_backlog([], [ref(f"o{n}") for n in range(60)])
     await asyncio.sleep(2)
     assert tower.queue.backlog
     tower.signaller.queued = 0

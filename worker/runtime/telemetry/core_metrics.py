@@ -36,7 +36,7 @@ class CoreMetrics:
         )
 
     def text(self) -> bytes:
-        """The metrics in Prometheus text format. Blocks for about a millisecond."""
+        """Returns the metrics in Prometheus text format. Blocks for about a millisecond."""
         connection = HTTPConnection(_HOST, self._port, timeout=3)
         try:
             connection.request("GET", "/metrics")

@@ -57,7 +57,7 @@ class Telemetry:
     core: CoreMetrics
 
     async def prometheus_text(self) -> bytes:
-        """The body of /metrics, including the Temporal SDK's metrics."""
+        """Returns the body of /metrics, including the Temporal SDK's metrics."""
         return generate_latest(self.registry) + await asyncio.to_thread(self.core.text)
 
     def shutdown(self) -> None:
@@ -89,7 +89,7 @@ def start(settings: ConnectionSettings, service: str, programs: Sequence[str] = 
 
 
 def temporal_runtime(metrics: PrometheusConfig) -> Runtime:
-    """A Temporal runtime that serves its own metrics and forwards its warnings to Python logging."""
+    """Returns a Temporal runtime that serves its own metrics and forwards its warnings to Python logging."""
     log = logging.getLogger("temporal")
     log.addFilter(_RateLimit())
     logs = LoggingConfig(
@@ -114,7 +114,7 @@ def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProv
 
 
 def log_as_json(level: str) -> None:
-    """One JSON object a line on standard error, for this process's root logger."""
+    """Makes the root logger write one JSON object a line to standard error."""
     logging.basicConfig(level=level.upper(), handlers=[json_handler(sys.stderr)], force=True)
     activity.logger.activity_info_on_message = False
     workflow.logger.workflow_info_on_message = False
@@ -179,7 +179,8 @@ def _shorten(record: logging.LogRecord) -> None:
     """Replaces the traceback of an ApplicationError with its message, because steps raise it on purpose."""
     error = record.exc_info[1] if record.exc_info else None
     if isinstance(error, ApplicationError):
-        record.msg, record.args = "the step failed (%s): %s", (error.type, error.message)
+        record.msg = "the step failed (%s): %s"
+        record.args = (error.type, error.message)
         record.exc_info = record.exc_text = None
 
 
@@ -191,7 +192,8 @@ def _formatter() -> JsonFormatter:
         reserved_attrs=[*logging.makeLogRecord({}).__dict__, "message", "asctime", *_TEMPORAL_EXTRAS],
     )
     formatter.converter = time.gmtime
-    formatter.default_time_format, formatter.default_msec_format = "%Y-%m-%dT%H:%M:%S", "%s.%03dZ"
+    formatter.default_time_format = "%Y-%m-%dT%H:%M:%S"
+    formatter.default_msec_format = "%s.%03dZ"
     return formatter
 
 

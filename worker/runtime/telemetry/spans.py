@@ -13,17 +13,17 @@ _log = logging.getLogger(__name__)
 _SECONDS = 3
 
 
-class _Why(logging.Filter):
+class _FirstMessage(logging.Filter):
     """Suppresses the exporter's log lines, which repeat for every attempt, and keeps the first as the cause."""
 
-    words = ""
+    message = ""
 
     def filter(self, record: logging.LogRecord) -> bool:
-        self.words = self.words or record.getMessage()
+        self.message = self.message or record.getMessage()
         return False
 
 
-_why = _Why()
+_exporter_log = _FirstMessage()
 
 
 class Spans(SpanExporter):
@@ -33,15 +33,15 @@ class Spans(SpanExporter):
         self._url = traces_url(endpoint)
         self._exporter = OTLPSpanExporter(endpoint=self._url, timeout=_SECONDS)
         self._lost = 0
-        logging.getLogger(OTLPSpanExporter.__module__).addFilter(_why)
+        logging.getLogger(OTLPSpanExporter.__module__).addFilter(_exporter_log)
 
     def export(self, spans: Sequence[ReadableSpan]) -> SpanExportResult:
-        _why.words = ""
+        _exporter_log.message = ""
         result = self._exporter.export(spans)
         if result is not SpanExportResult.SUCCESS:
             if not self._lost:
                 what = "the collector at %s takes no traces, they are lost until it does: %.300s"
-                _log.warning(what, self._url, _why.words)
+                _log.warning(what, self._url, _exporter_log.message)
             self._lost += len(spans)
         elif self._lost:
             _log.warning("the collector at %s takes traces again; %d spans were lost", self._url, self._lost)
@@ -56,6 +56,6 @@ class Spans(SpanExporter):
 
 
 def traces_url(endpoint: str) -> str:
-    """A bare collector address gets the standard path; one with a path is taken as it is."""
+    """Adds the standard path `/v1/traces` to a collector's address, unless it has a path."""
     base = endpoint.rstrip("/")
     return base if base.count("/") > 2 else base + "/v1/traces"

@@ -29,7 +29,7 @@ _tracer = trace.get_tracer("c5c3.steps")
 
 
 class Tracing(client.Interceptor, worker.Interceptor):
-    """Given to the client alone: Temporal then uses it for the worker of that client too."""
+    """The tracing interceptor. Pass it only to the client, because Temporal uses it for that client's worker too."""
 
     def intercept_client(self, next: client.OutboundInterceptor) -> client.OutboundInterceptor:
         return _Client(next)
@@ -60,7 +60,7 @@ class _Client(client.OutboundInterceptor):
 class _Activity(worker.ActivityInboundInterceptor):
     async def execute_activity(self, input: worker.ExecuteActivityInput) -> Any:
         info = activity.info()
-        context, links = _place(info, _context(input.headers))
+        context, links = _parent_and_links(info, _context(input.headers))
         with _tracer.start_as_current_span(
             info.activity_type,
             context=context,
@@ -73,7 +73,7 @@ class _Activity(worker.ActivityInboundInterceptor):
             try:
                 return await super().execute_activity(input)
             except Exception as error:
-                if not _expected(error):
+                if not _is_benign(error):
                     span.set_status(Status(StatusCode.ERROR, f"{type(error).__name__}: {error}"))
                 raise
 
@@ -86,7 +86,7 @@ def _with_current(headers: Mapping[str, Payload]) -> Mapping[str, Payload]:
 
 
 def _context(headers: Mapping[str, Payload]) -> Context:
-    """The trigger's trace context. Empty if the header is missing or invalid, which yields a root span."""
+    """Returns the trace context of the signal. It is empty, and so gives a root span, without a valid header."""
     payload = headers.get(HEADER)
     try:
         value = PayloadConverter.default.from_payload(payload, str) if payload else None
@@ -95,11 +95,13 @@ def _context(headers: Mapping[str, Payload]) -> Context:
     return _propagator.extract({"traceparent": value}, Context()) if value else Context()
 
 
-def _place(info: activity.Info, trigger: Context) -> tuple[Context, list[Link]]:
-    """The span's parent and links. A late attempt (polling, an outage) is a root span linked to the trigger."""
+def _parent_and_links(info: activity.Info, trigger: Context) -> tuple[Context, list[Link]]:
+    """Returns the span's parent and links. A late attempt, such as a poll, is a root span linked to the signal."""
     if datetime.now(UTC) - info.scheduled_time < _SAME_RECONCILIATION:
         return trigger, []
-    return Context(), [Link(span)] if (span := trace.get_current_span(trigger).get_span_context()).is_valid else []
+    span = trace.get_current_span(trigger).get_span_context()
+    links = [Link(span)] if span.is_valid else []
+    return Context(), links
 
 
 def _attributes(info: activity.Info) -> dict[str, str | int]:
@@ -111,5 +113,5 @@ def _attributes(info: activity.Info) -> dict[str, str | int]:
     return attributes
 
 
-def _expected(error: Exception) -> bool:
+def _is_benign(error: Exception) -> bool:
     return isinstance(error, ApplicationError) and error.category is ApplicationErrorCategory.BENIGN

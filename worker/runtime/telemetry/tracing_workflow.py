@@ -56,21 +56,21 @@ class WorkflowTracing(WorkflowInboundInterceptor):
         return await super().handle_update_handler(input)
 
     def _signalled(self, headers: Mapping[str, Payload]) -> None:
-        """A signal without a header, such as the command line's, also ends the previous trace."""
+        """Keeps the trace header. A signal without one, such as the command line's, ends the previous trace."""
         self.trigger = headers.get(HEADER)
         self._triggered = True
         self._received_at = workflow.now()
 
-    def cause(self) -> Payload:
-        """The trace header for a step that starts now.
+    def step_header(self) -> Payload:
+        """Returns the trace header for a step that starts now.
 
         If the last trigger is old or had no header, this starts a trace without a root span. Its replay-safe id only
         groups the steps.
         """
         now = workflow.now()
         if self.trigger is None or self._received_at is None or now - self._received_at > _SAME_RECONCILIATION:
-            made = f"00-{workflow.uuid4().hex}-{workflow.uuid4().hex[:16]}-01"
-            self.trigger = workflow.payload_converter().to_payload(made)
+            traceparent = f"00-{workflow.uuid4().hex}-{workflow.uuid4().hex[:16]}-01"
+            self.trigger = workflow.payload_converter().to_payload(traceparent)
             self._received_at = now
         return self.trigger
 
@@ -81,14 +81,14 @@ class _Outbound(WorkflowOutboundInterceptor):
         self._inbound = inbound
 
     def start_activity(self, input: StartActivityInput) -> workflow.ActivityHandle[Any]:
-        input.headers = {**input.headers, HEADER: self._inbound.cause()}
+        input.headers = {**input.headers, HEADER: self._inbound.step_header()}
         return super().start_activity(input)
 
     def start_local_activity(self, input: StartLocalActivityInput) -> workflow.ActivityHandle[Any]:
-        input.headers = {**input.headers, HEADER: self._inbound.cause()}
+        input.headers = {**input.headers, HEADER: self._inbound.step_header()}
         return super().start_local_activity(input)
 
     def continue_as_new(self, input: ContinueAsNewInput) -> NoReturn:
         """Continues the trace in the next run's first reconciliation."""
-        input.headers = {**input.headers, HEADER: self._inbound.cause()}
+        input.headers = {**input.headers, HEADER: self._inbound.step_header()}
         super().continue_as_new(input)

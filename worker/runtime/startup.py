@@ -1,0 +1,75 @@
+"""The parts that the start checks of worker, watcher and `c5c3-orders run` share, and their handling of signals."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import signal
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, TypeVar
+
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster
+from workflows.api.kinds import Kind
+
+_log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+
+class CannotStart(Exception):
+    """The program must not, or cannot, start. The message is one sentence with the remedy."""
+
+
+class Stopped(Exception):
+    """A stop was requested during startup."""
+
+
+async def until_answered(
+    request: Callable[[], Awaitable[T]], *, patience: float = math.inf, pause: float = 0.5, longest_pause: float = 10.0
+) -> T:
+    """Repeats a request to the management cluster while it fails with a transient error, and returns its result.
+
+    Any other `ClusterError` is raised at once, and a transient one after `patience` seconds. The pause between two
+    attempts doubles up to `longest_pause`.
+    """
+    loop = asyncio.get_running_loop()
+    end = loop.time() + patience
+    while True:
+        try:
+            return await request()
+        except ClusterError as error:
+            if not error.transient or loop.time() >= end:
+                raise
+            _log.warning("waiting for the management cluster, retrying in %g s: %s", pause, error)
+        await asyncio.sleep(pause)
+        pause = min(pause * 2, longest_pause)
+
+
+async def is_served(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str] | None = None) -> bool:
+    """Lists the kind, and returns False if its CRD is missing. Raises any other `ClusterError`, such as a 403."""
+    try:
+        await cluster.list(kind, namespace, labels=labels, metadata_only=True)
+    except NotServed:
+        return False
+    return True
+
+
+def on_stop_signal(callback: Callable[[], None]) -> None:
+    """Calls `callback` in the running event loop at each SIGTERM and SIGINT."""
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, callback)
+
+
+async def unless_stopped(stop: asyncio.Event, work: Coroutine[Any, Any, T]) -> T:
+    """Returns the result of `work`, or cancels it and raises `Stopped` if `stop` is set first."""
+    task = asyncio.create_task(work)
+    stopped = asyncio.create_task(stop.wait())
+    try:
+        await asyncio.wait({task, stopped}, return_when=asyncio.FIRST_COMPLETED)
+        if task.done():
+            return task.result()
+        raise Stopped
+    finally:
+        stopped.cancel()
+        task.cancel()
