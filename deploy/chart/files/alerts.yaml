@@ -172,11 +172,15 @@ groups:
       - alert: C5C3RunsFailing
         expr: >-
           sum by (workflow_type) (
-            increase(temporal_workflow_failed_total{workflow_type=~"Keystone.*|MariaDB.*"}[15m])
+            increase(temporal_workflow_failed_total{
+              workflow_type=~"Keystone.*|MariaDB.*|RabbitMQ.*|CredentialRotation|ControlPlane|Lockout"
+            }[15m])
           ) > 0
           or
           sum by (workflow_type) (
-            increase(temporal_workflow_task_execution_failed_total{workflow_type=~"Keystone.*|MariaDB.*"}[15m])
+            increase(temporal_workflow_task_execution_failed_total{
+              workflow_type=~"Keystone.*|MariaDB.*|RabbitMQ.*|CredentialRotation|ControlPlane|Lockout"
+            }[15m])
           ) > 2
         for: 1m
         labels: {severity: warning}

@@ -7,7 +7,8 @@ import re
 
 from tests.support.deploy.telemetry_files import DASHBOARD, RUNBOOK, alerts, dashboard, documented, named_in
 from watcher.index.statistics import reasons_of
-from workflows.registry import REGISTRY
+from workflows.lockout import contract
+from workflows.registry import REGISTRY, with_planes
 
 ENTRIES = re.findall(r"^## (\w+)$", RUNBOOK.read_text(), re.MULTILINE)
 
@@ -54,6 +55,15 @@ def test_the_reasons_that_raise_no_alarm_are_reasons() -> None:
         "NoControlPlane", "AmbiguousControlPlane", "MissingKeystoneService", "KeystoneServiceNotFound",
         "NoAccountDeclared", "MessagingNotSupported", "GroupNotAllowed", "GroupNameMismatch", "AccessRevoked",
     }  # fmt: skip
+
+
+def test_the_alert_on_failing_runs_covers_every_workflow_type() -> None:
+    (expression,) = [rule["expr"] for rule in alerts() if rule["alert"] == "C5C3RunsFailing"]
+    types = [contract.WORKFLOW, *(workflow.__name__ for workflow in with_planes(()).workflows)]
+    patterns = re.findall(r'workflow_type=~"([^"]+)"', expression)
+    assert len(patterns) == 2
+    for pattern in patterns:
+        assert [type_ for type_ in types if not re.fullmatch(pattern, type_)] == []
 
 
 def test_the_dashboard_is_one_that_grafana_takes() -> None:
