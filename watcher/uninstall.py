@@ -57,6 +57,8 @@ async def _obstacles_on(cluster: Cluster, namespaces: Sequence[str | None]) -> l
     obstacles = []
     where = f"on cluster {cluster.name}" if cluster.name else "on the management cluster"
     for kind in REGISTRY.definitions(on_target=bool(cluster.name)):
+        if REGISTRY[kind.kind].removal is None:
+            continue  # without a finalizer, the object can be deleted after an uninstall too
         names: list[str] = []
         for namespace in namespaces:
             try:

@@ -185,6 +185,15 @@ def test_an_invalid_list_refuses_the_registration(lists: dict[str, bytes], words
     assert words in str(refused.value)
 
 
+async def test_a_credential_rotation_does_not_block_an_uninstall(server: ScriptedOpenBao, tmp_path: Path) -> None:
+    async with scripted.serving() as (home, _):
+        for plural in ("credentialrotations", "keystoneprojects"):
+            home.of(plural).objects = [{"metadata": {"namespace": "team-a", "name": "one"}}]
+        (tmp_path / "config").write_text(json.dumps(config(server, {"server": home.url}, {"token": "t"})))
+        obstacles = await orders_left(WatcherSettings(kubeconfig=tmp_path / "config"))
+    assert [obstacle.split()[0] for obstacle in obstacles] == ["KeystoneProject"]
+
+
 async def test_bad_registrations_do_not_hide_orders_from_the_uninstall_guard(
     server: ScriptedOpenBao, tmp_path: Path
 ) -> None:
