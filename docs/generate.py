@@ -23,9 +23,11 @@ from worker.settings import PREFIX, ConnectionSettings, WorkerSettings
 
 DOCS = Path(__file__).parent
 CRDS = DOCS.parent / "deploy" / "crds"
+PLANES = "upstream/controlplanes"
 Schema = dict[str, Any]
 
 _REGION = re.compile(r"^(<!-- generated: ([^\n]+) -->\n)(?:(?!<!--)[^\n]*\n)*(<!-- end generated -->)?", re.M)
+_SPEC_HEAD = ("field", "type", "required", "bounds and default", "meaning")
 _OMITTED = ("apiVersion", "kind", "metadata")
 _BOUNDS = (
     ("minLength", "at least {} characters"),
@@ -45,36 +47,45 @@ _SETTING_BOUNDS = (
 
 
 def definition(plural: str) -> Schema:
-    """A CustomResourceDefinition of deploy/crds by its plural."""
+    """Returns the CRD in deploy/crds/<plural>.yaml."""
     return dict(yaml.load((CRDS / f"{plural}.yaml").read_text(), yaml.CSafeLoader))
 
 
 def fields(plural: str, part: str) -> str:
-    """The fields of `spec` or `status`, one a row, nested ones by their path."""
+    """Returns a table with one row for each field of `spec` or `status`. A nested field is named by its path."""
     schema = _schema(plural)["properties"][part]
-    rows = [
-        (f"`{path}`", _type(field), "yes" if required else "", _bounds(field), _text(field.get("description", "")))
-        for path, field, required in _walk(schema, "")
-        if not path.startswith("conditions[]")
-    ]
-    head = ("field", "type", "required", "bounds and default", "meaning")
+    # The fields of a condition are Kubernetes' usual ones.
+    rows = [_row(path, field, required) for path, field, required in _walk(schema, "") if "conditions[]" not in path]
     if part == "status":
         return _table(("field", "type", "meaning"), [(path, type_, meaning) for path, type_, _, _, meaning in rows])
-    return f"{_text(schema.get('description', ''))}\n\n{_table(head, rows)}"
+    return f"{_text(schema.get('description', ''))}\n\n{_table(_SPEC_HEAD, rows)}"
+
+
+def plane_fields(*selectors: str) -> str:
+    """Returns a table with some fields of a ControlPlane's spec, which has too many for one table.
+
+    The selector `korc` names that field alone, and `korc.*` names it with all fields below it.
+    """
+    spec = list(_walk(_schema(PLANES)["properties"]["spec"], ""))
+    rows = []
+    for selector in selectors:
+        selected = [_row(path, field, required) for path, field, required in spec if _is_selected(path, selector)]
+        if not selected:
+            raise ValueError(f"a ControlPlane has no field {selector}")
+        rows += selected
+    return _table(_SPEC_HEAD, rows)
 
 
 def rules(plural: str) -> str:
-    """The messages of the definition's CEL rules, and of the admission policy beside it if there is one."""
+    """Returns a table with the messages of the CRD's CEL rules, and of its admission policy if it has one."""
     rows = [(f"`{path}`" if path else "the object", _text(rule["message"])) for path, rule in validations(plural)]
     return _table(("about", "refusal"), rows)
 
 
 def validations(plural: str) -> list[tuple[str, Schema]]:
-    """Every rule with the path of its field."""
+    """Returns every rule with the path of its field. The path is empty for a rule on the whole object."""
     schema = _schema(plural)
-    found = [
-        (rule.get("fieldPath", "").removeprefix(".") or "", rule) for rule in schema.get("x-kubernetes-validations", [])
-    ]
+    found = [(rule.get("fieldPath", "").removeprefix("."), rule) for rule in schema.get("x-kubernetes-validations", [])]
     for part in ("spec", "status"):
         root = schema["properties"].get(part, {})
         for path, field in [(part, root), *((f"{part}.{path}", field) for path, field, _ in _walk(root, ""))]:
@@ -83,7 +94,7 @@ def validations(plural: str) -> list[tuple[str, Schema]]:
 
 
 def commands() -> str:
-    """The commands with their own options, and then the options that those on orders share."""
+    """Returns a table of the commands with their own options, and one of the options that they share."""
     rows = []
     for name, command in _commands(command_line):
         own = [each for each in command.params if each not in COMMON and not getattr(each, "hidden", False)]
@@ -96,12 +107,12 @@ def commands() -> str:
 
 
 def settings(program: str) -> str:
-    """The settings of `both` programs, or those that the `worker` or the `watcher` alone has."""
+    """Returns a table with the settings of `both` programs, or with those of only the `worker` or the `watcher`."""
     classes = {"both": ConnectionSettings, "worker": WorkerSettings, "watcher": WatcherSettings}
     own = classes[program].model_fields
     shared = ConnectionSettings.model_fields if program != "both" else {}
     rows = [
-        (f"`{PREFIX}{name.upper()}`", _default(field), _text(_first(field.description or "")), _allowed(field))
+        (f"`{PREFIX}{name.upper()}`", _default(field), _text(_sentence(field.description or "")), _allowed(field))
         for name, field in own.items()
         if name not in shared
     ]
@@ -109,9 +120,10 @@ def settings(program: str) -> str:
 
 
 def regenerated(page: str) -> str:
-    """The text of a page with current tables."""
+    """Returns the text of a page with current tables."""
     tables: dict[str, Callable[..., str]] = {
         "fields": fields,
+        "plane_fields": plane_fields,
         "rules": rules,
         "settings": settings,
         "commands": commands,
@@ -131,7 +143,8 @@ def regenerated(page: str) -> str:
 def main() -> None:
     for page in sorted(DOCS.rglob("*.md")):
         before = page.read_text()
-        if (after := regenerated(before)) != before:
+        after = regenerated(before)
+        if after != before:
             page.write_text(after)
             print(f"wrote {page.relative_to(DOCS.parent)}")
 
@@ -165,7 +178,7 @@ def _policy(plural: str) -> list[Schema]:
 
 
 def _walk(schema: Schema, path: str) -> Iterator[tuple[str, Schema, bool]]:
-    """Every field below, with its path and whether it must be there."""
+    """Yields the path, the schema and whether it is required, for every field below this schema."""
     for name, field in schema.get("properties", {}).items():
         if not path and name in _OMITTED:
             continue
@@ -179,21 +192,35 @@ def _walk(schema: Schema, path: str) -> Iterator[tuple[str, Schema, bool]]:
             yield from _walk(items, f"{here}[]")
 
 
+def _is_selected(path: str, selector: str) -> bool:
+    parent = selector.removesuffix(".*")
+    if path == parent:
+        return True
+    return selector.endswith(".*") and path.startswith((f"{parent}.", f"{parent}[]"))
+
+
+def _row(path: str, field: Schema, required: bool) -> tuple[str, str, str, str, str]:
+    return f"`{path}`", _type(field), "yes" if required else "", _bounds(field), _text(field.get("description", ""))
+
+
 def _type(field: Schema) -> str:
+    if field.get("x-kubernetes-list-type") == "map":
+        return f"map by `{field['x-kubernetes-list-map-keys'][0]}`"
     if field.get("type") == "array":
-        return "map by `" + field["x-kubernetes-list-map-keys"][0] + "`" if _map(field) else "list"
-    return str(field.get("format") or field.get("type", "")) if field.get("format") != "int64" else "integer"
-
-
-def _map(field: Schema) -> bool:
-    return field.get("x-kubernetes-list-type") == "map"
+        return "list"
+    if field.get("format") == "int64":
+        return "integer"
+    return str(field.get("format") or field.get("type", ""))
 
 
 def _bounds(field: Schema) -> str:
     limits = [_limit(words, field[key]) for key, words in _BOUNDS if key in field]
-    limits += ["one of " + ", ".join(f"`{each}`" for each in field["enum"])] if "enum" in field else []
-    limits += [_code(field["pattern"])] if "pattern" in field else []
-    limits += [f"default `{_literal(field['default'])}`"] if "default" in field else []
+    if "enum" in field:
+        limits.append("one of " + ", ".join(f"`{value}`" for value in field["enum"]))
+    if "pattern" in field:
+        limits.append(_code(field["pattern"]))
+    if "default" in field:
+        limits.append(f"default `{_literal(field['default'])}`")
     return "; ".join(limits)
 
 
@@ -215,10 +242,13 @@ def _allowed(field: FieldInfo) -> str:
 
 
 def _limit(words: str, value: float) -> str:
-    return "not empty" if value == 1 and words.startswith("at least {} ") else words.format(value)
+    is_length = words.startswith("at least {} ")
+    if is_length and value == 1:
+        return "not empty"
+    return words.format(value)
 
 
-def _first(text: str) -> str:
+def _sentence(text: str) -> str:
     return text[:1].upper() + text[1:] + "." if text else ""
 
 
@@ -228,7 +258,7 @@ def _text(text: str) -> str:
 
 
 def _code(text: str) -> str:
-    """Inline code for a table cell, with bars escaped."""
+    """Formats text as inline code for a table cell, in which a bar has to be escaped."""
     return "`" + " ".join(text.split()).replace("|", "\\|") + "`"
 
 

@@ -44,11 +44,11 @@ spec:
               required: [openStackRelease]
               properties:
                 openStackRelease:
-                  description: OpenStack release, 2025.2 for example.
+                  description: The OpenStack release, such as 2025.2. Only CobaltCore uses the value.
                   type: string
                   pattern: ^\d{4}\.[12]$
                 region:
-                  description: Keystone region of the plane. Cannot change after creation.
+                  description: The Keystone region that tenants receive. It cannot be changed.
                   type: string
                   minLength: 1
                   maxLength: 255
@@ -59,14 +59,14 @@ spec:
                       message: region is immutable
                 secretStoreRef:
                   description: >-
-                    External Secrets store that Secrets are delivered through. Without it, the SecretStore
-                    openbao-tenant-store of the namespace that consumes the Secret.
+                    The store of External Secrets that leads to OpenBao. Without it, each namespace uses its own
+                    SecretStore openbao-tenant-store.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   required: [name]
                   properties:
                     kind:
-                      description: ClusterSecretStore, or SecretStore of the consuming namespace.
+                      description: The kind of the store. A SecretStore must exist in each namespace that uses it.
                       type: string
                       enum: [ClusterSecretStore, SecretStore]
                       default: ClusterSecretStore
@@ -75,17 +75,17 @@ spec:
                       type: string
                       minLength: 1
                 infrastructure:
-                  description: Backing services of a Managed plane. Required there, forbidden with an External Keystone.
+                  description: The database and the broker. Forbidden with an External Keystone, and required otherwise.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     database:
-                      description: The database that Keystone and the other services share.
+                      description: The database server on which tenants order schemas.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties: &database
                         clusterRef:
-                          description: A MariaDB object of the plane (managed). Either this or host.
+                          description: A MariaDB of mariadb-operator, in the plane's namespace. Set either this or host. Databases can be ordered only with this.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
@@ -93,31 +93,30 @@ spec:
                               description: The MariaDB's metadata.name.
                               type: string
                         host:
-                          description: Address of a database that somebody else runs (brownfield). Either this or clusterRef.
+                          description: For CobaltCore, the address of a database server outside the cluster.
                           type: string
                           minLength: 1
                           pattern: ^[a-zA-Z0-9._:-]+$
                         port:
-                          description: Port of host. Without it, 3306.
+                          description: For CobaltCore, the port of host. The default is 3306.
                           type: integer
                           format: int32
                           minimum: 1
                           maximum: 65535
                         database:
-                          description: Schema of Keystone. Without it, keystone.
+                          description: The name of Keystone's own schema, which tenants cannot order. The default is keystone.
                           type: string
                           minLength: 1
                           maxLength: 64
                           pattern: ^[A-Za-z0-9_]+$
                         credentialsMode:
                           description: >-
-                            Whether credentials are fixed in a Secret (Static) or issued by OpenBao
-                            (Dynamic, managed databases only). Without it, Dynamic for a managed
-                            database.
+                            Dynamic means that OpenBao issues the credentials, which ordered databases need. It
+                            is the default with clusterRef. Static means a fixed password in a Secret.
                           type: string
                           enum: [Static, Dynamic]
                         secretRef:
-                          description: Secret with the static password.
+                          description: For CobaltCore, the Secret with the static password.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
@@ -128,7 +127,7 @@ spec:
                               description: Key that holds the password. Without it, password.
                               type: string
                         tls:
-                          description: TLS towards the database. Enabled when mode is set to anything but disabled.
+                          description: TLS for connections to the database. It is on if mode is set, unless that is disabled.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
@@ -156,13 +155,13 @@ spec:
                                   description: The Secret's metadata.name.
                                   type: string
                         replicas:
-                          description: Members of a managed database.
+                          description: For CobaltCore, the number of replicas of the MariaDB that it creates.
                           type: integer
                           format: int32
                           minimum: 1
                           default: 3
                         storageSize:
-                          description: Volume of each member.
+                          description: For CobaltCore, the size of each replica's volume.
                           type: string
                           pattern: ^[0-9]+(Mi|Gi|Ti)$
                           default: 100Gi
@@ -177,7 +176,7 @@ spec:
                       maxLength: 512
                       pattern: ^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$
                     messaging:
-                      description: The message bus. Vhosts can be ordered only with a clusterRef.
+                      description: The RabbitMQ broker. Vhosts can be ordered only with a clusterRef.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
@@ -190,7 +189,7 @@ spec:
                               description: Its metadata.name.
                               type: string
                     publishedMessagingEndpoint:
-                      description: Address (host:port, IPv6 hosts in brackets) that reaches the message bus from other clusters.
+                      description: Address (host:port, IPv6 hosts in brackets) that reaches the broker from other clusters.
                       type: string
                 services:
                   description: The OpenStack services of the plane. The namespace of every entry, listed here or not, may register KeystoneServices.
@@ -198,33 +197,33 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     keystone:
-                      description: The identity service, run by the plane (Managed) or by somebody else (External).
+                      description: The plane's Keystone.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         mode:
-                          description: Who runs Keystone.
+                          description: External for a Keystone that you run yourself, and Managed for one that CobaltCore runs.
                           type: string
                           enum: [Managed, External]
                           default: Managed
                         external:
-                          description: How an External Keystone is reached.
+                          description: How an External Keystone is reached. Required with that mode.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           required: [authURL]
                           properties:
                             authURL:
-                              description: Keystone's address, https://keystone.example.com/v3 for example.
+                              description: Keystone's address, such as https://keystone.example.com/v3. K-ORC and the tenants must reach it.
                               type: string
                               maxLength: 2048
                               pattern: ^https?://[^\s/]+
                             endpointType:
-                              description: Which endpoints of the catalog are used.
+                              description: The interface of Keystone's catalog that K-ORC and the tenants use.
                               type: string
                               enum: [public, internal, admin]
                               default: public
                             caBundleSecretRef: &authority
-                              description: Secret with the certificate authority of Keystone's address.
+                              description: The Secret with the CA of Keystone's certificate. Leave it out for a public CA.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                               required: [name]
@@ -243,7 +242,7 @@ spec:
                           maxLength: 512
                           pattern: ^https?://
                         gateway:
-                          description: Gateway route of Keystone; its hostname stands in for a missing publicEndpoint.
+                          description: Keystone's Gateway route. Its hostname is used if publicEndpoint is not set.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
@@ -267,7 +266,7 @@ spec:
                               properties: *database
                               x-kubernetes-validations: *databaseRules
                         namespace: &namespace
-                          description: Namespace of the service, where it is not the plane's own.
+                          description: The namespace of the service, if it is not the plane's.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           required: [name]
@@ -304,7 +303,7 @@ spec:
                         - rule: has(self.targetClusterRef) == has(oldSelf.targetClusterRef)
                           message: targetClusterRef is immutable
                     horizon: &service
-                      description: A service of the plane. Orders read where it lives, nothing else.
+                      description: An OpenStack service that CobaltCore runs. Its namespace may order KeystoneServices.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
@@ -321,12 +320,12 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     adminCredential:
-                      description: The admin account that K-ORC uses.
+                      description: The administrator's login that K-ORC uses.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         cloudCredentialsRef:
-                          description: The clouds.yaml of the plane's application credential, used for whatever is only looked up.
+                          description: The Secret with which K-ORC looks things up. A served plane writes it, so keep the defaults.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
@@ -339,19 +338,19 @@ spec:
                               type: string
                               default: k-orc-clouds-yaml
                         userName:
-                          description: The admin user. May change in place.
+                          description: The name of the admin's user.
                           type: string
                           default: admin
                         projectName:
-                          description: The admin project, reserved against orders. May change in place.
+                          description: The project on which that user has the role admin. Tenants cannot order it.
                           type: string
                           default: admin
                         domainName:
-                          description: The admin domain, which holds every ordered project and user. May change in place.
+                          description: The domain of that project. Every ordered project and user is created in it.
                           type: string
                           default: Default
                         passwordSecretRef:
-                          description: Secret with the admin password.
+                          description: The Secret with the admin's password or clouds.yaml.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
@@ -362,12 +361,12 @@ spec:
                               description: Key that holds the password. Without it, password.
                               type: string
                     serviceRegistrations:
-                      description: Who may register a KeystoneService.
+                      description: The consent for KeystoneServices, whose authors can become Keystone's administrator.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         allowedNamespaces:
-                          description: Namespaces that may, besides the plane's own and its services'.
+                          description: The namespaces that may order KeystoneServices. The plane's own and those of its services always may.
                           type: array
                           x-kubernetes-list-type: set
                           maxItems: 2000
@@ -379,9 +378,8 @@ spec:
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 namespaceAssignments:
                   description: >-
-                    Namespaces that are assigned to service owners. An entry is the consent that every order
-                    needs; without one, orders of the namespace are frozen. Of several entries for one
-                    namespace on one cluster, the first counts.
+                    The namespaces that may order. Without an entry, a namespace's orders are not served,
+                    except KeystoneServices. Of several entries for one namespace on one cluster, the first counts.
                   type: array
                   # No rule refuses duplicates, because its cost would be quadratic. A list of type map needs a scalar key.
                   x-kubernetes-list-type: atomic
@@ -399,7 +397,7 @@ spec:
                         maxLength: 63
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       targetClusterRef:
-                        description: Registered cluster that the namespace is on. Without it, the management cluster.
+                        description: The target cluster that the namespace is on. Without it, the management cluster.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         required: [name]
@@ -411,7 +409,7 @@ spec:
                             maxLength: 253
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       allowedRoles:
-                        description: Roles that orders of the namespace may request.
+                        description: The Keystone roles that the namespace may give on its own projects.
                         type: array
                         x-kubernetes-list-type: set
                         maxItems: 64
@@ -424,7 +422,7 @@ spec:
                       allowedGroups:
                         description: >-
                           Groups in Keystone to which orders of the namespace may give a role. CobaltCore's
-                          definition lacks this field.
+                          CRD lacks this field.
                         type: array
                         x-kubernetes-list-type: atomic
                         maxItems: 64
@@ -446,7 +444,7 @@ spec:
                               maxLength: 64
                               pattern: ^\S(.*\S)?$
                       allowCatalogEntries:
-                        description: Whether orders of the namespace may write to the service catalog.
+                        description: Whether the namespace may order KeystoneCatalogEntries.
                         type: boolean
               x-kubernetes-validations:
                 - rule: >-

@@ -61,6 +61,18 @@ def test_every_kind_of_ours_has_a_page_with_all_of_it(plural: str) -> None:
     assert f"generated: rules {plural}" in text
 
 
+def test_the_page_of_the_control_plane_has_every_field_once() -> None:
+    """The page names the fields that repeat others in a sentence, and gives their parents no row."""
+    page = (ROOT / "docs" / "kinds" / "controlplane.md").read_text()
+    every = [row[0] for row in list(rows(generate.fields(generate.PLANES, "spec")))[2:]]
+    parents = {"`services`", "`services.keystone`", "`services.keystone.dedicatedBackingServices`", "`korc`"}
+    repeated = re.compile(
+        r"`services\.(glance|placement|barbican|neutron|cinder|nova|keystone\.dedicated\w+\.database\.)"
+    )
+    expected = [field for field in every if field not in parents and not repeated.match(field)]
+    assert sorted(row[0] for row in rows(page) if row[0] in every and len(row) == 5) == sorted(expected)
+
+
 def test_every_setting_is_in_one_table() -> None:
     shown = [
         row[0].strip("`") for part in ("both", "worker", "watcher") for row in list(rows(generate.settings(part)))[2:]
