@@ -15,6 +15,7 @@ import subprocess
 import sys
 import sysconfig
 from contextlib import asynccontextmanager
+from dataclasses import replace
 
 import psutil
 import pytest
@@ -39,7 +40,8 @@ from tests.support.standalone import Run
 pytestmark = pytest.mark.timeout(1200)
 
 PAGE = ROOT / "docs" / "tutorials" / "platform.md"
-PREPARE, START, DESCRIBE, ORDER, LOG_IN, CLEAN_UP = (each.text for each in blocks(PAGE, "sh"))
+INSTALL = ROOT / "docs" / "how-to" / "install.md"
+PREPARE, START, *CONNECT_AND_ORDER, LOG_IN, CLEAN_UP = blocks(PAGE, "sh")
 CRDS = "customresourcedefinitions.apiextensions.k8s.io"
 KORC_CREDENTIALS = "applicationcredentials.openstack.k-orc.cloud"
 REGION = "West"
@@ -67,7 +69,7 @@ class Person:
     @asynccontextmanager
     async def running(self, user="admin"):
         """The page's `run`."""
-        *settings, program, verb = shlex.split(START)
+        *settings, program, verb = shlex.split(START.text)
         environment = {**self._environment, **dict(each.split("=") for each in settings)}
         environment["KUBECONFIG"] = str(kube.kubeconfig(self.stage.stack, "management", user))
         run = Run(self._home / f"run-{user}.log", environment, command=(program, verb))
@@ -84,10 +86,9 @@ class Person:
             if login != "password":
                 cloud = await admin.cloud_with_credential(region_name=REGION)
             shell = self.shell(OS_CLIENT_CONFIG_FILE=saved(folder, admin=cloud, other={"auth": {}}), **variables)
-            await shell.run(DESCRIBE)
-            await shell.run(ORDER)
+            await shell.follow(CONNECT_AND_ORDER)
             yield shell
-            await shell.run(CLEAN_UP)
+            await shell.follow([CLEAN_UP])
         api = self.stage.keystone
         assert await api.users(name="books-owner") == await api.projects(name="books") == []
 
@@ -123,7 +124,7 @@ async def person(scripts):
                 async with person.running() as early:
                     assert await early.ended() == 1
                     assert "kubectl create namespace c5c3-system && kubectl apply --server-side" in early.output
-                await person.shell().run(PREPARE)
+                await person.shell().follow([PREPARE])
                 yield person
     finally:
         await stack.down(name, forget=True)
@@ -142,7 +143,7 @@ async def _only_korcs_definitions(stage):
 async def logs_in(stage, shell):
     (user,) = await stage.keystone.users(name="books-owner")
     (project,) = await stage.keystone.projects(name="books")
-    token = await shell.run(LOG_IN)
+    token = await shell.follow([LOG_IN])
     assert user["id"] in token
     assert project["id"] in token
 
@@ -178,6 +179,9 @@ async def test_run_serves_the_page_and_a_second_run_finishes_its_work_after_a_ki
     await kube.grant(stage.stack, "management", "second")
     async with person.running() as first:
         await first.ready()
+        await first.logs("serving orders from task queue c5c3-orders")
+        (verify,) = [block for block in blocks(INSTALL, "sh") if block.text.endswith("c5c3-orders doctor\n")]
+        await person.shell().follow([replace(verify, text="c5c3-orders doctor\n")])
         async with person.running("second") as second, person.with_tenant(tmp_path) as shell:
             await logs_in(stage, shell)
             old = await shell.run("c5c3-orders credentials ksappcred/books-app -n books")

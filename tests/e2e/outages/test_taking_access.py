@@ -11,16 +11,16 @@ from tests.support.stack.stage import Plane, until
 from tests.support.stack.tenants import Ordered
 
 PLANE = Plane("cp-ext", "openstack-ext")
-SAMPLE = "deploy/samples/tenant.yaml"
+SAMPLES = "-f deploy/samples/tenant.yaml -f deploy/samples/keystoneroleassignment-group.yaml"
 
 
 @pytest.fixture
 async def shell(real_stack, tmp_path):
-    """With the sample tenant."""
+    """A shell on a stack that has the demonstration's orders of team-ext."""
     shell = Shell(real_stack, tmp_path)
-    await shell.run(f"kubectl apply -f {SAMPLE}; kubectl wait -f {SAMPLE} --for=condition=Ready --timeout=150s")
+    await shell.run(f"kubectl apply {SAMPLES}; kubectl wait {SAMPLES} --for=condition=Ready --timeout=150s")
     yield shell
-    await shell.run(f"kubectl delete -f {SAMPLE}")
+    await shell.run(f"kubectl delete {SAMPLES}")
 
 
 async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, shell):
@@ -28,20 +28,26 @@ async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, s
         Ordered(real_stack, kind, name, "team-ext", "management", PLANE, {})
         for kind, name in (("KeystoneUser", "shop-owner"), ("KeystoneApplicationCredential", "shop-app"))
     )
-    *leaks, one_user, revoke, undo = (block.text for block in blocks(ROOT / "docs/how-to/take-access-away.md", "sh"))
+    revoke, undo, *leaks, one_user = blocks(ROOT / "docs/how-to/take-access-away.md", "sh")
 
     async def logins():
         return [bool(await order.logs_in()) for order in (user, credential)]
 
+    await shell.follow([revoke])
+    assert await real_stack.keystone.assignments(user=(await user.status())["userID"]) == []
+    assert await logins() == [False, False]
+    await shell.follow([undo])
+    assert await logins() == [True, True]
+
     for order, commands in zip((credential, user), leaks, strict=True):
         leaked = await order.delivered()
-        await shell.run(commands)
+        await shell.follow([commands])
         await until(order.delivered, leaked.__ne__)
         await order.is_ready()
         assert await order.logs_in(leaked) is None
         assert await logins() == [True, True]
 
-    await shell.run(one_user)
+    await shell.follow([one_user])
     await user.says("UserReady", "is disabled in Keystone")
     await user.edit(passwordGeneration=5)
     await until(user.status, lambda status: status["passwordGeneration"] == 5)
@@ -49,9 +55,3 @@ async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, s
     audit = await shell.run("c5c3-orders audit --plane cp-ext || true")
     await shell.run(audit.partition("If that is not intended: ")[2].splitlines()[0])
     await until(logins, all)
-
-    await shell.run(revoke)
-    assert await real_stack.keystone.assignments(user=(await user.status())["userID"]) == []
-    assert await logins() == [False, False]
-    await shell.run(undo)
-    assert await logins() == [True, True]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from base64 import b64decode
 from pathlib import Path
@@ -15,6 +14,7 @@ from deploy.local import kube
 from deploy.local.parts import keystone
 from tests import ROOT
 from tests.support.command_line import closed_port, run
+from tests.support.pages import blocks
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import unique
@@ -172,12 +172,13 @@ async def test_the_output_keeps_the_namespaces_of_the_live_plane_or_warns(admin,
 
 
 async def test_the_pages_commands_make_an_unrestricted_credential(real_stack, tmp_path):
-    page = (ROOT / "docs/how-to/planes.md").read_text()
-    (commands,) = [block.partition("```")[0] for block in page.split("```sh\n") if block.startswith("password=")]
-    name = unique("orders-admin")
+    (commands,) = [block for block in blocks(ROOT / "docs/how-to/planes.md", "sh") if "password=" in block.text]
+    api = real_stack.keystone
     try:
-        printed = await Shell(real_stack, tmp_path).run(commands.replace("orders-admin", name))
-        assert re.search(r"Unrestricted +\| True", printed, re.IGNORECASE)
+        await Shell(real_stack, tmp_path, OS_CLOUD="admin").follow([commands])
+        (user,) = await api.users("c5c3-admin", "default")
+        listed = await api.request("GET", f"/users/{user['id']}/application_credentials")
+        assert [credential["unrestricted"] for credential in listed["application_credentials"]] == [True]
     finally:
-        for user in await real_stack.keystone.users(name, "default"):
-            await real_stack.keystone.delete("users", user["id"])
+        for user in await api.users("c5c3-admin", "default"):
+            await api.delete("users", user["id"])

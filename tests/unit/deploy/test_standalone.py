@@ -85,7 +85,10 @@ def test_only_the_metrics_are_offered_to_other_pods(standalone) -> None:
 
 
 def test_the_install_page_has_the_values_of_both_modes(helm: Helm) -> None:
-    one_pod, temporal = (yaml.safe_load(each.text) for each in blocks(ROOT / "docs/how-to/install.md", "yaml"))
+    page = ROOT / "docs/how-to/install.md"
+    values_file = page.read_text().partition("cat > values.yaml <<END\n")[2].partition("END\n")[0]
+    one_pod = yaml.safe_load(values_file.replace("$REGISTRY", "registry.example.com"))
+    (temporal,) = (yaml.safe_load(block.text) for block in blocks(page, "yaml"))
     assert POD in named(helm.render(PRODUCT, one_pod))
     assert ("Deployment", "c5c3-orders-worker") in named(helm.render(PRODUCT, merged(one_pod, temporal)))
 

@@ -29,7 +29,7 @@ def test_every_alert_says_how_bad_it_is_what_it_means_and_where_to_read_on() -> 
 
 
 def test_every_entry_says_what_it_means_what_to_look_at_and_what_helps() -> None:
-    for entry in re.split(r"^## ", RUNBOOK.read_text(), flags=re.MULTILINE)[1:]:
+    for entry in re.split(r"^## (?=\w+$)", RUNBOOK.read_text(), flags=re.MULTILINE)[1:]:
         parts: list[str] = re.findall(r"^\*\*(\w+):\*\*", entry, re.MULTILINE)
         assert parts == ["Means", "Look", "Helps"], entry
 
