@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, fields
 from typing import Protocol, Self
 
-from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.projection import claims
@@ -23,19 +23,19 @@ from workflows.api.kinds import Kind
 from workflows.children.declared import Beside, Children
 from workflows.children.manifests import Manifests
 from workflows.declaration.kind import OrderKind, Registry, own_claim
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Key
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import StepInput
 
 
 class Kinds(Protocol):
-    """All served kinds, for a step that acts on an order of another kind."""
+    """Gives a step access to the other kinds. A CredentialRotation needs that to rotate the order that it names."""
 
     @property
     def registry(self) -> Registry: ...
 
     async def request_rotation(self, ctx: StepContext, inputs: StepInput, generation: int) -> None:
-        """Does for the order of `inputs` what its update `rotate` does, under the write guard of `ctx`."""
+        """Requests a new credential for the order in `inputs`, as `rotate` does. The write guard is that of `ctx`."""
 
 
 @dataclass(frozen=True)
@@ -44,9 +44,8 @@ class StepContext:
 
     home     the order's cluster
     guard    None in a read-only check and for a paused order: the step then only reads
-    earlier  in a read-only check, the objects that earlier steps have read
-    retries  is filled by the step's projections
-    screen   None in a removal and in an inspection, which receive all children
+    retries  the step's projections record here whether a child is failing, and whether a write was left out
+    screen   hides an inspection's probes from the step. None in a removal and in the inspection itself
     """
 
     kind: OrderKind
@@ -56,15 +55,15 @@ class StepContext:
     openbao: OpenBao
     kinds: Kinds
     guard: WriteGuard | None = None
-    earlier: list[Seen] = field(default_factory=list)
     options: Options = field(default_factory=Options)
     retries: Retries = field(default_factory=Retries)
     screen: Screen | None = None
+    _responses: dict[tuple[Cluster, Key], Object | None] = field(default_factory=dict, repr=False)
 
     @classmethod
     def of(cls, ctx: StepContext) -> Self:
-        """The same context as an instance of this subclass."""
-        return cls(**{each.name: getattr(ctx, each.name) for each in fields(StepContext)})
+        """Returns the same context as an instance of this subclass."""
+        return cls(**{member.name: getattr(ctx, member.name) for member in fields(StepContext)})
 
     @property
     def management(self) -> Cluster:
@@ -92,27 +91,51 @@ class StepContext:
         return self.kind.plane is not None and self.inputs.plane is None
 
     def namespace_of(self, children: Children) -> str:
-        """Without the plane, Keystone is assumed to have been in the plane's namespace."""
+        """Returns the namespace of these children. If the plane is gone, its namespace stands in for Keystone's."""
         if children.beside is Beside.ORDER:
             return self.inputs.ref.namespace
         if children.beside is Beside.KEYSTONE and self.inputs.plane is not None:
             return self.inputs.plane.keystone_namespace
         return self.inputs.order.plane_namespace
 
+    async def read_once(self, cluster: Cluster, kind: Kind, namespace: str, name: str) -> Object | None:
+        """Reads an object, unless this activity has already read it through this method.
+
+        The steps of a read-only check and the stages of a removal run in one activity, so they share these requests.
+        The result does not show later writes.
+        """
+        key = (cluster, Key(kind, namespace, name))
+        if key not in self._responses:
+            self._responses[key] = await cluster.get(kind, namespace, name)
+        return self._responses[key]
+
+    def forget_reads(self) -> None:
+        """Makes `read_once` read every object again."""
+        self._responses.clear()
+
+    def note_skipped_write(self) -> None:
+        """Makes a read-only check report that a reconciliation is due, for a write that no decision lists."""
+        self.retries.due = True
+
     async def record_cluster(self) -> None:
-        """Claims the Lease that keeps the name of the order's target cluster. Call it before making a child."""
-        ref, namespace = self.inputs.ref, self.plane.namespace
+        """Records the name of the order's target cluster in a Lease. Call it before creating a child."""
+        ref = self.inputs.ref
+        if not ref.cluster or self.guard is None:
+            return
+        namespace = self.plane.namespace
         name = own_claim(ref, self.inputs.order)
-        if ref.cluster and self.guard and await claims.holder_of(self.management, namespace, name) is None:
+        if await claims.holder_of(self.management, namespace, name) is None:
             await self.guard.check()
             await claims.claim(self.management, namespace, name, ref.workflow_id, self.marks.labels)
 
     async def projection(self, *, fill: Fill = lambda body: body, may_lack: Collection[Kind] = ()) -> Projection:
-        """An empty view that reaches each declared child on its own cluster.
+        """Returns an empty `Projection` that reads and writes each declared child on that child's cluster.
 
+        fill      adds the values to a Secret just before it is written
         may_lack  kinds that count as empty if they are not served, besides the optional children
         """
-        ref, plane = self.inputs.ref, self.inputs.plane
+        ref = self.inputs.ref
+        plane = self.inputs.plane
         clusters = {Beside.ORDER: ref.cluster, Beside.KEYSTONE: plane.keystone_cluster if plane else ""}
         elsewhere: dict[Kind | tuple[Kind, str], Cluster] = {}
         for children in self.kind.children:
@@ -124,8 +147,9 @@ class StepContext:
     def projection_over(
         self, elsewhere: Elsewhere, *, fill: Fill = lambda body: body, may_lack: Collection[Kind] = ()
     ) -> Projection:
-        """Like `projection`, for a step that connects to the other clusters itself."""
-        order, marks = self.inputs.order, self.marks
+        """Like `projection`, but uses the management cluster for every kind that `elsewhere` does not name."""
+        order = self.inputs.order
+        marks = self.marks
         optional = {children.resource for children in self.kind.children if children.optional}
         cache = Cache(
             order.uid,

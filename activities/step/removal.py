@@ -1,13 +1,14 @@
 """Runs the stages of a deleted order's removal.
 
-References from other orders hold the whole removal. After that, each stage waits for the one before. If the
-ControlPlane is gone, the controllers have no credentials left, so each stage runs once and none holds the finalizer.
+References from other orders hold the whole removal. After that, each stage waits for the one before, unless that
+returns `blocks=False`. If the ControlPlane is gone, the controllers have no credentials left, so each stage runs once
+and none holds the finalizer.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable
+from collections.abc import Sequence
 
 from activities.projection import claims
 from activities.step import references
@@ -27,28 +28,49 @@ _log = logging.getLogger(__name__)
 
 async def remove(ctx: StepContext, registry: Registry, functions: Functions) -> Remains:
     """Removes as much as possible now, and returns what remains. Without a write guard it only reads."""
-
-    def run(stage: Delete | Stage) -> Awaitable[Removing]:
-        return _delete(ctx, stage, functions) if isinstance(stage, Delete) else functions[stage](ctx)
-
     if held := await references.holds(ctx, registry):
         return Remains(held=held)
-    if ctx.kind.removal is None or gates.cluster_name(ctx.inputs.ref) or gates.order_name(ctx.inputs.ref):
-        return Remains()  # a name that is too long for a label has no children
-    for stage in ctx.kind.removal.stages:
-        if ctx.plane_is_gone:
-            if ctx.guard is not None:
-                with holding_nothing(ctx.log):
-                    await run(stage)
-            continue
-        removing = await run(stage)
+    if ctx.kind.removal is None:
+        return Remains()
+    if gates.cluster_name(ctx.inputs.ref) or gates.order_name(ctx.inputs.ref):
+        return Remains()  # an order whose name is too long for a label has never had children
+    if ctx.plane_is_gone:
+        await _try_each(ctx, ctx.kind.removal.stages, functions)
+        return Remains()
+    return await _run_in_order(ctx, ctx.kind.removal.stages, functions)
+
+
+async def _run_in_order(ctx: StepContext, stages: Sequence[Delete | Stage], functions: Functions) -> Remains:
+    left: tuple[str, ...] = ()
+    for stage in stages:
+        removing = await _run(ctx, stage, functions)
         if removing.held:
             return Remains(held=removing.held)
-        if removing.left and (removing.writes or ctx.retries.due) and ctx.guard is None:
-            return Remains(left=removing.left, due=True)
-        if removing.left:
-            return Remains(left=removing.left, retried=ctx.retries.going_on)
-    return Remains()
+        if not removing.left:
+            continue
+        left += removing.left
+        if ctx.guard is None and (removing.writes or ctx.retries.due):
+            return Remains(left=left, due=True)
+        if removing.blocks:
+            break
+    if not left:
+        return Remains()
+    return Remains(left=left, retried=ctx.retries.going_on)
+
+
+async def _try_each(ctx: StepContext, stages: Sequence[Delete | Stage], functions: Functions) -> None:
+    """Runs every stage once, whatever the stages before it have left."""
+    if ctx.guard is None:
+        return
+    for stage in stages:
+        with holding_nothing(ctx.log):
+            await _run(ctx, stage, functions)
+
+
+async def _run(ctx: StepContext, stage: Delete | Stage, functions: Functions) -> Removing:
+    if isinstance(stage, Delete):
+        return await _delete(ctx, stage, functions)
+    return await functions[stage](ctx)
 
 
 @implements(RELEASE_CLAIMS)

@@ -28,13 +28,15 @@ class Removing:
     """The next writes, and descriptions of the remaining children. The removal is complete when `left` is empty.
 
     linger  a controller may finish within seconds, so a step that has just written waits for it
-    held   verdicts that keep the later stages from starting
+    held    verdicts that keep the later stages from starting
+    blocks  False if the later stages may start although something is left. The order still waits for all of it
     """
 
     writes: tuple[Write, ...] = ()
     left: tuple[str, ...] = ()
     linger: bool = False
     held: tuple[Verdict, ...] = ()
+    blocks: bool = True
 
 
 def decide_removal(

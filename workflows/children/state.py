@@ -9,6 +9,7 @@ from enum import Enum
 
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET
+from workflows.api.meta import find
 from workflows.reconcile.decision import Act, Write, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, mention, reference_to
 from workflows.reconcile.ownership import Marks, difference, includes, refusal
@@ -82,6 +83,14 @@ def undeclared(child: Child, wanted: Body) -> str:
     live_meta = {"name": meta.name, "namespace": meta.namespace, "labels": meta.labels, "annotations": meta.annotations}
     live = {"metadata": live_meta, "spec": child.spec, "data": child.data}
     return difference(live, {"metadata": declared, "spec": wanted.get("spec") or {}, "data": data})
+
+
+def ready_detail(child: Child | None, controller: str = "") -> str:
+    """Quotes the child's `Ready` condition for the end of a message, such as ` (Failed: no connection)`."""
+    ready = find(child.status.conditions, "Ready") if child else None
+    if ready is None:
+        return f" ({controller or 'its controller'} has not reported on it yet)"
+    return f" ({': '.join(filter(None, (controller, ready.reason, ready.message)))})"
 
 
 def blocking(states: Sequence[ChildState]) -> ChildState | None:

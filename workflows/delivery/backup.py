@@ -10,34 +10,35 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import is_true
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, as_declared, decide_declared
+from workflows.children.state import ChildState, Phase, decide_declared
+from workflows.delivery import secret
 from workflows.delivery.external_secrets import push_spec, ready_detail, source_deleted
-from workflows.delivery.secret import applied_keys, delivered_secret, describe_foreign, describe_immutable
+from workflows.delivery.secret import WantedSecret, decide_secret, delivered_secret
 from workflows.reconcile.decision import Act, Decision, Write, write
-from workflows.reconcile.inherited import outdated
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
+from workflows.reconcile.verdict import Verdict, not_ready
 
-DELIVERY_READY = "DeliveryReady"
+DELIVERY_READY = secret.DELIVERY_READY
 
 DELIVERED = "Delivered"
 BACKUP_NOT_SYNCED = "BackupNotSynced"
-DELIVERY_REFUSED = "DeliveryRefused"
+DELIVERY_REFUSED = secret.DELIVERY_REFUSED
 DELIVERY_ERROR = "DeliveryError"
 
 
 @dataclass(frozen=True)
 class Layout:
-    """A kind's delivery.
+    """Describes the Secret that a kind delivers, and its backup.
 
-    keys        of the source Secret that are delivered
+    keys        the keys of the source Secret that are delivered
     digest_key  a key whose value changes with every credential
-    path        of the backup in OpenBao, with `{namespace}` for the plane's and `{order}` for the children's prefix
+    path        the backup's path in OpenBao, with `{namespace}` for the plane's and `{order}` for the children's prefix
     waiting     the reason while there is nothing to deliver
     """
 
@@ -47,16 +48,18 @@ class Layout:
     waiting: str
 
     def skipped(self, blocker: Verdict) -> Verdict:
+        """Returns `DeliveryReady` for a delivery that is skipped because the condition `blocker` is False."""
         message = f"There is nothing to deliver while {blocker.type} reads {blocker.reason}."
         return not_ready(DELIVERY_READY, self.waiting, message, blocker.requeue_after)
 
 
 @dataclass(frozen=True)
 class Delivery:
-    """One order's delivery.
+    """Builds the three objects of one order's delivery: source Secret, PushSecret and delivered Secret.
 
     content     the fingerprint of each value of the source Secret
     additional  the same for the values that only the delivered Secret has, because they need no backup
+    backs_up    False if the installation has turned the backup off
     """
 
     layout: Layout
@@ -68,7 +71,7 @@ class Delivery:
 
     @property
     def wanted(self) -> dict[str, str]:
-        """The fingerprint of each value of the delivered Secret."""
+        """Returns the fingerprint of each value that the delivered Secret is to have."""
         return {**{key: self.content[key] for key in self.layout.keys}, **self.additional}
 
     @property
@@ -82,69 +85,80 @@ class Delivery:
 
     @property
     def objects(self) -> tuple[Body, ...]:
-        """The objects that `decide_delivery` reads."""
+        """Returns the objects to read before calling `decide_delivery`."""
         return (self.source, self.push(), self.delivered) if self.backs_up else (self.source, self.delivered)
 
     def push(self, annotations: Mapping[str, str] | None = None) -> Body:
-        plane, folder = self.children.plane, self.children.marks.prefix.removesuffix("-")
+        """Returns the PushSecret that copies the source Secret to OpenBao."""
+        plane = self.children.plane
+        folder = self.children.marks.prefix.removesuffix("-")
         remote_key = self.layout.path.format(namespace=plane.namespace, order=folder)
         spec = push_spec(plane, self.children.name("source"), remote_key)
         return {**self.children.child(PUSH_SECRET, "backup", annotations), "spec": spec}
 
 
 def decide_delivery(delivery: Delivery, seen: Seen) -> Decision:
-    """The first check that fails decides."""
-    return _source(delivery, seen) or _backup(delivery, seen) or _secret(delivery, seen) or _delivered(delivery)
+    """Returns `DeliveryReady` and the next write. The first object that is not up to date decides."""
+    for check in (_check_source, _check_backup, _check_secret):
+        if decision := check(delivery, seen):
+            return decision
+    return _delivered(delivery)
 
 
-def _source(delivery: Delivery, seen: Seen) -> Decision | None:
+def _check_source(delivery: Delivery, seen: Seen) -> Decision | None:
     state = decide_declared(delivery.source, delivery.children.marks, seen)
-    if state.ready and state.child and not includes(state.child.data, delivery.content):
+    if not state.ready or state.child is None:
+        return _not_ready(state)
+    if not includes(state.child.data, delivery.content):
         return _unsynced(f"{mention(delivery.source)} is out of date.", write(Act.APPLY, delivery.source))
-    return _unless_ready(state)
+    return None
 
 
-def _backup(delivery: Delivery, seen: Seen) -> Decision | None:
+def _check_backup(delivery: Delivery, seen: Seen) -> Decision | None:
     if not delivery.backs_up:
         return None
-    live, digest = seen.of(delivery.push()), delivery.content[delivery.layout.digest_key]
+    live = seen.of(delivery.push())
+    digest = delivery.content[delivery.layout.digest_key]
     stem = f"c5c3.io/{delivery.inputs.ref.kind.lower()}-push"
-    synced = before = live.status.synced_resource_version if live else ""
-    if live is not None and live.metadata.annotations.get(f"{stem}-hash") == digest:
-        before = live.metadata.annotations.get(f"{stem}-synced-before", "")
-    push = delivery.push({f"{stem}-hash": digest, f"{stem}-synced-before": before})
+    synced_before = _synced_before(live, stem, digest)
+    push = delivery.push({f"{stem}-hash": digest, f"{stem}-synced-before": synced_before})
     state = decide_declared(push, delivery.children.marks, seen)
-    if live is None or not state.ready:
-        return _unless_ready(state)
+    if not state.ready or live is None:
+        return _not_ready(state)
+
     message = f"{mention(push)} has not brought the current credential to OpenBao yet{ready_detail(live)}"
-    if source_deleted(live):
+    if source_deleted(live):  # this PushSecret never pushes again, so a new one replaces it
         return _unsynced(message, write(Act.DELETE, push, exact=True))
-    return None if is_true(live.status.conditions, "Ready") and synced not in ("", before) else _unsynced(message)
+    has_synced_since = live.status.synced_resource_version not in ("", synced_before)
+    if has_synced_since and is_true(live.status.conditions, "Ready"):
+        return None
+    return _unsynced(message)
 
 
-def _secret(delivery: Delivery, seen: Seen) -> Decision | None:
-    body, marks = delivery.delivered, delivery.children.marks
-    live = seen.of(body)
-    if live is not None and not marks.delivered(live.metadata):
-        message = describe_foreign(delivery.inputs.ref, live.metadata)
-        return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
-    # CobaltCore spells its owner reference differently, which alone is no reason for a write.
-    ownerless = {**body, "metadata": {**body["metadata"], "ownerReferences": ()}}
-    wanted = delivery.wanted
-    if live is not None and includes(live.data, wanted) and applied_keys(live.metadata) <= wanted.keys():
-        if marks.controls(live.metadata) and as_declared(live, ownerless) and not outdated(live.metadata, body):
-            return None
-    elif live is not None and live.immutable:
-        message = describe_immutable(body)
-        return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
-    verdict = not_ready(
-        DELIVERY_READY, delivery.layout.waiting, f"{mention(body)} does not hold the current credential yet."
+def _synced_before(push: Child | None, stem: str, digest: str) -> str:
+    """Returns the version that the PushSecret had synced before it got the credential with this digest."""
+    if push is None:
+        return ""
+    annotations = push.metadata.annotations
+    if annotations.get(f"{stem}-hash") == digest:
+        return annotations.get(f"{stem}-synced-before", "")
+    return push.status.synced_resource_version  # the credential is new, so all that was synced so far is older
+
+
+def _check_secret(delivery: Delivery, seen: Seen) -> Decision | None:
+    wanted = WantedSecret(
+        order=delivery.inputs.ref,
+        marks=delivery.children.marks,
+        body=delivery.delivered,
+        data=delivery.wanted,
+        credential_keys=delivery.layout.keys,
     )
-    return Decision(verdict=verdict, writes=(write(Act.APPLY, body, context=f"delivering {mention(body)}"),))
+    return decide_secret(wanted, seen.of(wanted.body), waiting=delivery.layout.waiting)
 
 
 def _delivered(delivery: Delivery) -> Decision:
-    body, keys = delivery.delivered, list(delivery.wanted)
+    body = delivery.delivered
+    keys = list(delivery.wanted)
     message = f"{mention(body)} on {delivery.inputs.ref.location} holds {', '.join(keys)}."
     return Decision(
         verdict=Verdict(type=DELIVERY_READY, status=True, reason=DELIVERED, message=message),
@@ -152,10 +166,10 @@ def _delivered(delivery: Delivery) -> Decision:
     )
 
 
-def _unless_ready(state: ChildState) -> Decision | None:
+def _not_ready(state: ChildState) -> Decision:
     if state.phase is Phase.REFUSED:
         return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_ERROR, state.message))
-    return None if state.ready else _unsynced(state.message, *state.writes)
+    return _unsynced(state.message, *state.writes)
 
 
 def _unsynced(message: str, *writes: Write) -> Decision:

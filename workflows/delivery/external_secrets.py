@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import find
+from workflows.children import state
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.observed import Body
 
@@ -44,11 +45,8 @@ def source_deleted(pushed: Child) -> bool:
 
 
 def ready_detail(child: Child | None) -> str:
-    """The object's `Ready` condition, as a suffix for a message."""
-    ready = find(child.status.conditions, "Ready") if child else None
-    if ready is None:
-        return " (External Secrets has not reported on it yet)"
-    return f" (External Secrets: {ready.reason}: {ready.message})"
+    """Quotes the `Ready` condition that External Secrets has reported, for the end of a message."""
+    return state.ready_detail(child, "External Secrets")
 
 
 class Preflight(NamedTuple):

@@ -1,18 +1,27 @@
-"""The Secret `<name>-credentials` that a kind writes beside its order, and the marks of a kind that has one."""
+"""Builds the Secret `<name>-credentials` beside an order, and decides whether it may and must be written."""
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from workflows.api import kinds
+from workflows.api.child import Child
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Meta
 from workflows.children.declared import Beside, Children
-from workflows.reconcile.inherited import Inherited
+from workflows.children.state import as_declared
+from workflows.reconcile.decision import Act, Decision, write
+from workflows.reconcile.inherited import Inherited, outdated
 from workflows.reconcile.naming import FIELD_MANAGER, child_prefix, order_named, ownership_labels
 from workflows.reconcile.observed import Body, mention, reference
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks, owners
+from workflows.reconcile.ownership import Marks, includes, owners
+from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
+
+DELIVERY_READY = "DeliveryReady"
+DELIVERY_REFUSED = "DeliveryRefused"
 
 _DELIVERING = (
     kinds.KEYSTONE_USER,
@@ -24,7 +33,7 @@ _DELIVERING = (
 
 
 def delivered_name(order: OrderRef) -> str:
-    """People refer to this name, so it has no hash."""
+    """Returns `<name>-credentials`. People refer to this name, so it has no hash."""
     return f"{order.name}-credentials"
 
 
@@ -36,7 +45,7 @@ def delivered_reference(order: OrderRef) -> dict[str, Any]:
 
 
 def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: Inherited) -> dict[str, Any]:
-    """The Secret's manifest without its data."""
+    """Returns the Secret's manifest without its data."""
     meta = {
         "name": delivered_name(order),
         "namespace": order.namespace,
@@ -46,8 +55,74 @@ def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: I
     return inherited.onto({"kind": SECRET, "metadata": meta, "type": "Opaque"})
 
 
+@dataclass(frozen=True, kw_only=True)
+class WantedSecret:
+    """Describes the Secret that an order is to deliver.
+
+    body             its manifest without the data
+    data             the fingerprint of each value
+    credential_keys  the keys that make up the credential. The others, such as a CA certificate, only accompany it
+    """
+
+    order: OrderRef
+    marks: Marks
+    body: Body
+    data: Mapping[str, str]
+    credential_keys: Collection[str]
+
+
+def decide_secret(wanted: WantedSecret, live: Child | None, *, waiting: str, log: str = "") -> Decision | None:
+    """Returns the write that the Secret needs, or why it cannot be written. None if it is up to date.
+
+    waiting  the reason of `DeliveryReady` until the Secret is written
+    log      a line to log after the write
+    """
+    if live is not None:
+        if not wanted.marks.delivered(live.metadata):
+            return _refused(describe_foreign(wanted.order, live.metadata))
+        has_data = _has_data(live, wanted)
+        if has_data and _has_metadata(live, wanted):
+            return None
+        if live.immutable and not has_data:  # the metadata of an immutable Secret can still be written
+            return _refused(describe_immutable(wanted.body))
+    apply = write(Act.APPLY, wanted.body, log=log, context=f"delivering {mention(wanted.body)}")
+    return Decision(verdict=not_ready(DELIVERY_READY, waiting, _describe_outdated(wanted, live)), writes=(apply,))
+
+
+def _has_data(live: Child, wanted: WantedSecret) -> bool:
+    """True if the Secret has every wanted value and no obsolete key of ours, such as the CA after TLS is turned off."""
+    return includes(live.data, wanted.data) and applied_keys(live.metadata) <= wanted.data.keys()
+
+
+def _has_metadata(live: Child, wanted: WantedSecret) -> bool:
+    if not wanted.marks.controls(live.metadata) or outdated(live.metadata, wanted.body):
+        return False
+    # CobaltCore spells its owner reference differently, which alone is no reason for a write.
+    ownerless = {**wanted.body, "metadata": {**wanted.body["metadata"], "ownerReferences": ()}}
+    return as_declared(live, ownerless)
+
+
+def _describe_outdated(wanted: WantedSecret, live: Child | None) -> str:
+    """Describes what the next write changes. A paused order keeps this message, although its Secret may still work."""
+    secret = mention(wanted.body)
+    live_data = live.data if live else {}
+    differing = [key for key, digest in wanted.data.items() if live_data.get(key) != digest]
+    if any(key in wanted.credential_keys for key in differing):
+        return f"{secret} does not hold the current credential yet."
+    if differing:
+        return f"{secret} holds the current credential, but has yet to get {', '.join(differing)}."
+    return f"{secret} holds the current credential, but has yet to be brought up to date."
+
+
+def _refused(message: str) -> Decision:
+    return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
+
+
 def applied_keys(secret: Meta) -> set[str]:
-    """The keys that our applies own. The next apply removes those that it lacks, and leaves all other keys."""
+    """Returns the data keys that we have written with server-side apply, according to `managedFields`.
+
+    An apply that leaves one of them out removes it. Keys that others have added stay.
+    """
     return {
         name.removeprefix("f:")
         for entry in secret.managed_fields
@@ -58,7 +133,7 @@ def applied_keys(secret: Meta) -> set[str]:
 
 
 def describe_foreign(order: OrderRef, live: Meta) -> str:
-    """The cause and the remedy if the order's Secret exists and is not its own."""
+    """Returns the message for a Secret that has the delivered Secret's name and does not belong to the order."""
     named = f"Secret {live.namespace}/{live.name} on {order.location}"
     if kind := _other_kind(order, live):
         return (
@@ -72,17 +147,20 @@ def describe_foreign(order: OrderRef, live: Meta) -> str:
 
 
 def _other_kind(order: OrderRef, live: Meta) -> str:
-    """The kind of the order of the same name that has delivered the Secret, or empty."""
+    """Returns the kind of another order with the same name that has delivered this Secret, or an empty string."""
     controllers = {owner.get("kind") for owner in live.owner_references if owner.get("controller")}
-    for kind in (each.kind for each in _DELIVERING if each.kind != order.kind):
-        # A restore drops the owners. A service's Secret is owned by its ExternalSecret.
+    for kind in (resource.kind for resource in _DELIVERING if resource.kind != order.kind):
+        if kind in controllers:
+            return kind
+        # Only the labels identify a restored Secret, and a KeystoneService's, whose owner is its ExternalSecret.
         labelled = order_named(kind, live.labels, at_home=True)
-        if kind in controllers or (labelled is not None and labelled.key == order.key):
+        if labelled is not None and labelled.key == order.key:
             return kind
     return ""
 
 
 def is_another_orders(order: OrderRef, live: Meta) -> bool:
+    """True if an order of another kind with the same name has delivered this Secret."""
     return bool(_other_kind(order, live))
 
 
@@ -92,7 +170,7 @@ def describe_immutable(secret: Body) -> str:
 
 
 def delivering_marks(segment: str, order: OrderRef, uid: str) -> Marks:
-    """The marks of children named `<name>-<hash>-<segment>-…`, and of the delivered Secret."""
+    """Returns the marks that identify children named `<name>-<hash>-<segment>-…`, and the delivered Secret."""
     return Marks(
         labels=ownership_labels(order),
         prefix=child_prefix(order, segment),
@@ -103,5 +181,5 @@ def delivering_marks(segment: str, order: OrderRef, uid: str) -> Marks:
 
 
 def _labels(order: OrderRef) -> dict[str, str]:
-    """Without the cluster's label, which distinguishes a child beside the plane."""
+    """Returns the order's labels without the one for its cluster, which only the children beside the plane need."""
     return {key: value for key, value in ownership_labels(order).items() if not key.endswith("-cluster")}

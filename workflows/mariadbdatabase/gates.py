@@ -15,7 +15,7 @@ def dynamic(plane: ControlPlane) -> gates.Gate | None:
     if not plane.issues_credentials:
         return gates.Gate(
             reason=reasons.DYNAMIC_UNAVAILABLE,
-            message=f"ControlPlane {plane.key} issues no database credentials to orders: {_why(plane)}.",
+            message=f"ControlPlane {plane.key} issues no database credentials to orders: {_why_no_credentials(plane)}.",
             requeue_after=REFRESH_SECONDS,
         )
     if not plane.db_credentials_ready:
@@ -31,7 +31,7 @@ def dynamic(plane: ControlPlane) -> gates.Gate | None:
     return None
 
 
-def _why(plane: ControlPlane) -> str:
+def _why_no_credentials(plane: ControlPlane) -> str:
     if plane.external:
         return "its Keystone is External, so there is no shared database"
     if plane.spec.services.keystone.dedicated_backing_services.database is not None:

@@ -7,7 +7,8 @@ from workflows.api import kinds
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.children.declared import Children
 from workflows.declaration.kind import Identity, OrderKind
-from workflows.declaration.steps import ConditionType, Cutoff, Removal, Stage, Step
+from workflows.declaration.steps import ConditionType, Cutoff, Delete, Removal, Stage, Step
+from workflows.delivery.secret import DELIVERED_SECRET
 from workflows.mariadbdatabase import delivery, manifests, reasons, removal
 from workflows.mariadbdatabase.plane import PLANE_USE
 from workflows.reconcile.payloads import OPENBAO
@@ -20,7 +21,10 @@ PROVISION = Step("provision_database", "provision a schema for {order}", _DATABA
 DELIVER = Step(
     "deliver_database", "deliver the credential of {order}", _DELIVERY, after=PROVISION, skipped=delivery.skipped
 )
-WITHDRAW = Stage("revoke the leases, delete role and children, and drop or keep the schema")
+REVOKE_USERS = Stage("revoke the leases in OpenBao, which drops the SQL users, and delete the role")
+STOP_FETCHING = Stage("delete the ExternalSecret")
+REMOVE_SCHEMA = Stage("delete generator and Database, and drop or keep the schema and its claim")
+DELETE_LEFTOVERS = Stage("delete what has no owner to collect it")
 DROP_USERS = Cutoff("drop its database users", kinds.VAULT_DYNAMIC_SECRET)
 
 KIND = OrderKind(
@@ -31,7 +35,10 @@ KIND = OrderKind(
     steps=(PROVISION, DELIVER),
     children=(*removal.CHILDREN, Children(kinds.SECRET)),
     identity=Identity(marks=manifests.marks, claim=manifests.reported_claim),
-    removal=Removal("remove_database", (WITHDRAW,)),
+    removal=Removal(
+        "remove_database",
+        (REVOKE_USERS, STOP_FETCHING, REMOVE_SCHEMA, Delete((DELIVERED_SECRET,)), DELETE_LEFTOVERS),
+    ),
     credential=delivery.live_credential,
     cutoffs=(DROP_USERS,),
 )

@@ -7,6 +7,7 @@ engine create another SQL user.
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Mapping
 from typing import Any
 
 from workflows.api.child import Child
@@ -34,7 +35,7 @@ from workflows.reconcile.payloads import OrderSeen
 SEGMENT = "database"
 
 ACCOUNT = "order-db-creds"
-"""ServiceAccount by which External Secrets logs in for every order of a plane; the auth role is `order-db`."""
+"""External Secrets logs in to OpenBao as this ServiceAccount, for every order of a plane."""
 
 SCHEMA_KEY = "c5c3.io/schema-key"
 """Label of a schema's claim: the key that marks the schema on the server (see `schema`).
@@ -61,9 +62,10 @@ Body = dict[str, Any]
 
 
 class DatabaseOrder(Model):
-    """The input of every manifest: the order, the uids for owner references, the plane, and OpenBao's address.
+    """Holds all that the manifests depend on: the order, its plane, and OpenBao's address (`bao`).
 
     new       the order has had no role in OpenBao yet, so nothing proves that it owns the schema
+    refresh   the order's annotation that requests a new credential
     replaces  the name of the delivered credential, if its replacement is requested
     revokes   the time at which that credential was issued, if it and all older ones are to end at once
     """
@@ -86,7 +88,7 @@ class DatabaseOrder(Model):
 
     @property
     def mariadb(self) -> str:
-        """The shared MariaDB's name. The gates refuse a plane without one."""
+        """Returns the name of the plane's MariaDB. The gates refuse a plane without one."""
         return self.plane.database.cluster_ref.name if self.plane.database else ""
 
     @property
@@ -98,8 +100,8 @@ class DatabaseOrder(Model):
         return role_name(self.ref, self.plane.namespace)
 
     @property
-    def asking_role_name(self) -> str:
-        return asking_role_name(self.ref, self.plane.namespace)
+    def claiming_role_name(self) -> str:
+        return claiming_role_name(self.ref, self.plane.namespace)
 
 
 def prefix(order: OrderRef) -> str:
@@ -107,23 +109,28 @@ def prefix(order: OrderRef) -> str:
 
 
 def credentials_name(order: OrderRef) -> str:
-    """Generator, ExternalSecret, and the Secret that External Secrets writes beside the plane."""
+    """Returns the name that the generator, the ExternalSecret and its Secret beside the plane share."""
     return f"{prefix(order)}credentials"
 
 
 def role_name(order: OrderRef, plane_namespace: str) -> str:
-    """OpenBao's policy restricts a plane's namespace to the prefix `order.<namespace>.`, including the last dot."""
+    """Returns the name of the order's role in OpenBao. A plane may use only the roles below `order.<namespace>.`."""
     return f"order.{plane_namespace}.{prefix(order).removesuffix('-')}"
 
 
-def asking_role_name(order: OrderRef, plane_namespace: str) -> str:
-    """The role that exists only while a schema's owner is checked on the server."""
+def claiming_role_name(order: OrderRef, plane_namespace: str) -> str:
+    """Returns the name of the temporary role that creates or drops the schema, after checking its owner."""
     return f"order.{plane_namespace}.{prefix(order)}claim"
 
 
 def checking_role_name(order: OrderRef, plane_namespace: str) -> str:
-    """The role that exists only while the delivered user is looked up on the server."""
+    """Returns the name of the temporary role that looks the delivered user up on the server."""
     return f"order.{plane_namespace}.{prefix(order)}check"
+
+
+def schema_of(spec: Mapping[str, Any], name: str) -> str:
+    """Returns the schema that a Database with this spec and name declares."""
+    return spec.get("name") or name
 
 
 def schema_label(schema_name: str) -> dict[str, str]:
@@ -135,13 +142,13 @@ def marks(order: OrderRef, uid: str) -> Marks:
 
 
 def claim(order: DatabaseOrder) -> str:
-    """The Lease that claims this schema."""
+    """Returns the name of the Lease that claims the order's schema."""
     plane = order.plane
     return claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, order.mariadb, order.schema_name)
 
 
 def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
-    """The Lease for the order's schema; empty until the status has a role."""
+    """Like `claim`, but returns an empty string until the status has a role, which proves that the order holds it."""
     if plane is None or not order.status.get("roleName"):
         return ""
     return claim(
@@ -150,17 +157,18 @@ def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) 
 
 
 def claim_of(plane_key: str, cluster: str, namespace: str, mariadb: str, schema_name: str) -> str:
-    """`claim` from its parts. The name is not folded, because the server decides whether case matters."""
+    """Returns the name of the Lease that claims a schema on this MariaDB."""
+    # Hex keeps the case of the name, because only the server decides whether case matters.
     return claim_name(plane_key, "Database", f"{cluster}/{namespace}/{mariadb}", schema_name.encode().hex())
 
 
 def mariadb(order: DatabaseOrder) -> Body:
-    """A reference to the shared MariaDB, which is never written."""
+    """Identifies the shared MariaDB, which an order only reads."""
     return {"kind": MARIADB, "metadata": {"name": order.mariadb, "namespace": order.plane.keystone_namespace}}
 
 
 def database(order: DatabaseOrder, live: Child | None = None) -> Body:
-    """Beside the MariaDB: mariadb-operator looks for the server in the Database's own namespace.
+    """Returns the Database. It is in the MariaDB's namespace, because mariadb-operator looks for the server there.
 
     live  the existing Database. Its character set is immutable; retry interval and `SCHEMA_HASH` are not worth a write
     """
@@ -173,27 +181,25 @@ def database(order: DatabaseOrder, live: Child | None = None) -> Body:
         "cleanupPolicy": cleanup(order.spec),
         **initial,
     }
-    indexed = live is None or SCHEMA_HASH in live.metadata.labels
-    meta = {
-        "name": f"{prefix(order.ref)}database",
-        "namespace": order.plane.keystone_namespace,
-        "labels": ownership_labels(order.ref) | (schema_label(order.schema_name) if indexed else {}),
-    }
+    labels = ownership_labels(order.ref)
+    if live is None or SCHEMA_HASH in live.metadata.labels:
+        labels = labels | schema_label(order.schema_name)
+    meta = {"name": f"{prefix(order.ref)}database", "namespace": order.plane.keystone_namespace, "labels": labels}
     return {"kind": DATABASE, "metadata": meta, "spec": spec}
 
 
 def cleanup(spec: MariaDBDatabaseSpec) -> str:
-    """The order's deletion policy as mariadb-operator's `cleanupPolicy`."""
+    """Translates the order's deletion policy into mariadb-operator's `cleanupPolicy`."""
     return "Delete" if spec.effective_policy == DELETE else SKIP
 
 
 def service_account(plane_namespace: str) -> Body:
-    """Shared by all orders of the plane, so it has no labels and no owner."""
+    """Returns the ServiceAccount that all orders of the plane share. It therefore has no labels and no owner."""
     return {"kind": SERVICE_ACCOUNT, "metadata": {"name": ACCOUNT, "namespace": plane_namespace}}
 
 
 def generator(order: DatabaseOrder) -> Body:
-    """Reads the role's creds path, as the shared identity and with the shared client certificate."""
+    """Returns the VaultDynamicSecret that tells External Secrets how to log in to OpenBao and which role to read."""
     provider: Body = {
         "server": order.bao.server,
         "version": "v2",
@@ -216,7 +222,7 @@ def generator(order: DatabaseOrder) -> Body:
 
 
 def external_secret(order: DatabaseOrder) -> Body:
-    """Fetches a credential every 24 hours. The labels on its Secret route each change to the order."""
+    """Returns the ExternalSecret that fetches a credential daily. Its Secret gets labels, so the watcher sees it."""
     generator_ref = {
         "apiVersion": "generators.external-secrets.io/v1alpha1",
         "kind": VAULT_DYNAMIC_SECRET.kind,
@@ -235,7 +241,7 @@ def external_secret(order: DatabaseOrder) -> Body:
 
 
 def credentials(order: DatabaseOrder) -> Body:
-    """The Secret that External Secrets writes; it is read, never written."""
+    """Identifies the Secret that External Secrets writes beside the plane. An order only reads it."""
     return {"kind": SECRET, "metadata": {"name": credentials_name(order.ref), "namespace": order.plane.namespace}}
 
 
@@ -244,5 +250,5 @@ def delivered(order: DatabaseOrder) -> Body:
 
 
 def _beside_the_plane(order: DatabaseOrder) -> Body:
-    name, namespace = credentials_name(order.ref), order.plane.namespace
-    return {"name": name, "namespace": namespace, "labels": ownership_labels(order.ref)}
+    name = credentials_name(order.ref)
+    return {"name": name, "namespace": order.plane.namespace, "labels": ownership_labels(order.ref)}

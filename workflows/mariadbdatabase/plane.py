@@ -1,4 +1,4 @@
-"""What a MariaDBDatabase needs of its plane."""
+"""Declares what a MariaDBDatabase needs of its plane, and which changes there have the order reconciled."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from workflows.mariadbdatabase import delivery, gates, reasons
 
 
 def _server(plane: ControlPlane) -> Location:
-    return plane.keystone_cluster, plane.keystone_namespace, plane.database.cluster_ref.name if plane.database else ""
+    name = plane.database.cluster_ref.name if plane.database else ""
+    return plane.keystone_cluster, plane.keystone_namespace, name
 
 
 def _secrets(plane: ControlPlane) -> Iterator[Location]:

@@ -8,6 +8,7 @@ schema without a key, from CobaltCore, is left to mariadb-operator.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from enum import Enum
 
@@ -15,6 +16,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.meta import Model, find
+from workflows.api.openbao import creds_path
 from workflows.api.orders.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
 from workflows.children.controller import Retrying
 from workflows.children.declared import Beside, Children
@@ -34,19 +36,25 @@ DATABASES = Children(DATABASE, Beside.KEYSTONE, controller=Retrying("mariadb-ope
 CHILDREN = (FETCHES, GENERATORS, DATABASES, DELIVERED_SECRET)
 
 
-class Schema(Enum):
-    """What becomes of a deleted order's schema and of its claim."""
+class Fate(Enum):
+    """Says what happens to the schema of a deleted order, and to the schema's claim."""
 
     KEPT = "it stays, and stays claimed"
     RELEASED = "it is gone or foreign, and the order's claim is released"
     DROP = "it is dropped if it has the order's key"
     DROP_IF_EMPTY = "it is dropped if it has the order's key and no tables"
-    UNKEYED = "mariadb-operator applies the order's policy"
+    UNKEYED = "it has no key, so mariadb-operator applies the order's policy"
+
+    @property
+    def drops(self) -> bool:
+        """True if the product drops the schema itself."""
+        return self in (Fate.DROP, Fate.DROP_IF_EMPTY)
 
 
-class Claim(Model):
+class SchemaClaim(Model):
     """The Lease that claims a schema's name.
 
+    holder    the order's workflow id, which a re-created order of the same name has too
     key       the schema's comment on the server: the uid of the order that made the claim. Older claims have none
     retained  a deleted order has left it behind on purpose
     """
@@ -56,70 +64,84 @@ class Claim(Model):
     retained: bool = False
 
 
-def decide_schema(ref: OrderRef, order: OrderSeen, claim: Claim | None) -> Schema:
-    """An order without a role never had a credential, so even Retain does not keep its empty schema.
-
-    Such an order has not taken over an earlier order's schema either, and leaves that order's claim as it is.
-    """
+def decide_fate(ref: OrderRef, order: OrderSeen, claim: SchemaClaim | None) -> Fate:
+    """Decides whether the schema of a deleted order is dropped, and by whom."""
     retains = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
-    served = bool(order.status.get("roleName"))
-    if retains and served:
-        return Schema.KEPT
+    was_served = bool(order.status.get("roleName"))  # without a role, the order has never had a credential
+    if retains and was_served:
+        return Fate.KEPT
     if claim is None:
-        return Schema.UNKEYED if served else Schema.RELEASED
+        # An order that was served without a claim has been taken over from CobaltCore.
+        return Fate.UNKEYED if was_served else Fate.RELEASED
     if claim.holder != ref.workflow_id:
-        return Schema.RELEASED
-    if not served and claim.key != order.uid and (retains or claim.retained):
-        return Schema.KEPT
+        return Fate.RELEASED
+
+    # An earlier order of this name has made the claim, and this order has never used that schema.
+    is_earlier_orders = not was_served and claim.key != order.uid
+    if is_earlier_orders and (retains or claim.retained):
+        return Fate.KEPT
     if not claim.key:
-        return Schema.UNKEYED
-    return Schema.DROP_IF_EMPTY if retains else Schema.DROP
+        return Fate.UNKEYED
+    if retains:
+        return Fate.DROP_IF_EMPTY  # the order was never served, so Retain has no data to keep
+    return Fate.DROP
 
 
-def decide_teardown(
+def decide_children(
+    children: Sequence[Children],
     spec: MariaDBDatabaseSpec,
     marks: Marks,
     plane: ControlPlane | None,
     seen: Seen,
-    children: tuple[Children, ...] = CHILDREN,
-    schema: Schema = Schema.UNKEYED,
+    fate: Fate,
 ) -> Removing:
-    """The remaining ones of these children, and the writes that remove them. A Database's policy is set first."""
+    """Removes these children as `decide_removal` does, but sets a Database's `cleanupPolicy` before deleting it."""
     removing = decide_removal(children, marks, plane, seen)
-    fetching = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)
-    writes = [write for write in removing.writes if write.kind in fetching]
-    for database in own_databases(marks, seen) if DATABASES in children else ():
-        writes += _policy(spec, database, schema)
-    writes += [write for write in removing.writes if write.kind not in fetching]
-    return replace(removing, writes=tuple(writes))
+    policies = [write for database in own_databases(marks, seen) for write in _set_policy(spec, database, fate)]
+    first_kinds = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)
+    before = [write for write in removing.writes if write.kind in first_kinds]
+    after = [write for write in removing.writes if write.kind not in first_kinds]
+    return replace(removing, writes=(*before, *policies, *after))
 
 
 def own_databases(marks: Marks, seen: Seen) -> list[Child]:
     return [child for child in seen.of_kind(DATABASE) if marks.sweeps(DATABASE, child.metadata)]
 
 
-def held_schema(name: str) -> str:
-    """A session as something that a deletion waits for."""
+def _set_policy(spec: MariaDBDatabaseSpec, database: Child, fate: Fate) -> tuple[Write, ...]:
+    wanted = manifests.cleanup(spec) if fate is Fate.UNKEYED else manifests.SKIP
+    if database.spec.get("cleanupPolicy") == wanted:
+        return ()
+    if database.deleting and wanted != manifests.SKIP:
+        return ()  # the schema may have been dropped already, and its name may belong to another schema by now
+    return (patch(reference_to(database), {"spec": {"cleanupPolicy": wanted}}),)
+
+
+# The following texts continue the sentence "Deletion waits for ...".
+
+
+def describe_unrevoked(role: str) -> str:
+    """Names a role whose users cannot be dropped. The text quotes no error, because each change is a status write."""
     return (
-        f"schema {name!r} to be dropped: a session holds it with an open transaction or a lock. Stop the program that"
-        " uses the schema, or have a database administrator end the session (SHOW PROCESSLIST, KILL)"
+        f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
+        f" answer; if it is gone for good, run `bao lease revoke -force -prefix {creds_path(role)}`"
     )
 
 
-def unready_server(server: Child | None) -> tuple[str, ...]:
-    """The MariaDB as something that a deletion waits for, if it is not Ready."""
-    ready = find(server.status.conditions, "Ready") if server else None
-    if server is None or ready is None or ready.status == "True":
+def describe_held(schema_name: str) -> str:
+    """Names a schema that cannot be dropped because a session is using it."""
+    return (
+        f"schema {schema_name!r} to be dropped: a session holds it with an open transaction or a lock. Stop the program"
+        " that uses the schema, or have a database administrator end the session (SHOW PROCESSLIST, KILL)"
+    )
+
+
+def describe_unready(server: Child) -> tuple[str, ...]:
+    """Names the MariaDB if it reports that it is not Ready."""
+    ready = find(server.status.conditions, "Ready")
+    if ready is None or ready.status == "True":
         return ()
     return (
         f"MariaDB {server.metadata.namespace}/{server.metadata.name} to be Ready ({ready.reason}: {ready.message}),"
         " because mariadb-operator releases a Database only while all replicas are healthy",
     )
-
-
-def _policy(spec: MariaDBDatabaseSpec, child: Child, schema: Schema) -> tuple[Write, ...]:
-    """A deleted Database never returns to `Delete`, because its schema may have been dropped already."""
-    wanted = manifests.cleanup(spec) if schema is Schema.UNKEYED else manifests.SKIP
-    if child.spec.get("cleanupPolicy") == wanted or (child.deleting and wanted != manifests.SKIP):
-        return ()
-    return (patch(reference_to(child), {"spec": {"cleanupPolicy": wanted}}),)

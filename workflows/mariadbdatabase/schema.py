@@ -43,13 +43,13 @@ def is_reserved(schema: str) -> bool:
 
 
 def grant(schema: str) -> str:
-    """The grant on the schema. `_` is escaped, because it would match any character."""
+    """Returns the statement that grants all on the schema. `_` is escaped, because it would match any character."""
     escaped = schema.replace("_", "\\_")
     return f"GRANT ALL PRIVILEGES ON `{escaped}`.* TO '{{{{name}}}}'@'%';"
 
 
 def role(schema: str, keystone_namespace: str) -> Role:
-    """The role that issues credentials, on the connection that the plane's database was onboarded with."""
+    """Returns the role that issues credentials, on the connection that the plane's database was onboarded with."""
     return {
         "db_name": connection(keystone_namespace),
         "creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';", grant(schema)],
@@ -60,74 +60,81 @@ def role(schema: str, keystone_namespace: str) -> Role:
 
 
 def claiming(schema: str, key: str, keystone_namespace: str) -> Role:
-    """The role that creates the schema with this key. It fails with `TAKEN` if the schema is foreign."""
-    made = f"CREATE DATABASE IF NOT EXISTS `{schema}` CHARACTER SET {CHARACTER_SET} COMMENT '{key}'"
-    return statement_role(keystone_namespace, _unless_keyed(schema, key), made, _unless_keyed(schema, key))
+    """Returns the role that creates the schema with this key. It fails with `TAKEN` if the schema is foreign."""
+    create = f"CREATE DATABASE IF NOT EXISTS `{schema}` CHARACTER SET {CHARACTER_SET} COMMENT '{key}'"
+    check = _fail_if_foreign(schema, key)
+    # The second check finds a foreign schema that has appeared since the first.
+    return statement_role(keystone_namespace, check, create, check)
 
 
 def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool) -> Role:
-    """The role that drops the schema with this key.
+    """Returns the role that drops the schema with this key.
 
     It fails with `TAKEN` if the schema is foreign, or has tables and `with_data` is False.
     """
-    tables = f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
-    empty = () if with_data else (_unless(tables),)
-    return statement_role(keystone_namespace, _unless_keyed(schema, key), *empty, _drop(schema))
+    checks = [_fail_if_foreign(schema, key)]
+    if not with_data:
+        checks.append(_fail_if_any(_select_tables(schema)))
+    return statement_role(keystone_namespace, *checks, _drop(schema))
 
 
 def owning(schema: str, key: str, keystone_namespace: str) -> Role:
-    """The role that fails with `TAKEN` if the schema is foreign. It changes nothing on the server."""
-    return statement_role(keystone_namespace, _unless_keyed(schema, key))
+    """Returns the role that fails with `TAKEN` if the schema is foreign. It changes nothing on the server."""
+    return statement_role(keystone_namespace, _fail_if_foreign(schema, key))
 
 
 def clearing(schema: str, keystone_namespace: str) -> Role:
-    """The role that drops the schema if mariadb-operator has recreated it and it is still empty.
+    """Returns the role that drops the schema if mariadb-operator has recreated it and it is still empty.
 
     The operator recreates a manually dropped schema after some time, with `COLLATION` and without a comment.
     """
-    tables = f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
-    return statement_role(keystone_namespace, _unless(f"{tables} UNION ALL {_by_hand(schema)}"), _drop(schema))
+    check = _fail_if_any(f"{_select_tables(schema)} UNION ALL {_select_if_made_by_hand(schema)}")
+    return statement_role(keystone_namespace, check, _drop(schema))
 
 
 def recreated(schema: str, keystone_namespace: str) -> Role:
-    """The role that fails with `TAKEN` unless mariadb-operator has made the schema. It changes nothing."""
-    return statement_role(keystone_namespace, _unless(_by_hand(schema)))
+    """Returns the role that fails with `TAKEN` unless mariadb-operator has made the schema. It changes nothing."""
+    return statement_role(keystone_namespace, _fail_if_any(_select_if_made_by_hand(schema)))
 
 
 def checking(username: bytes, keystone_namespace: str) -> Role:
-    """The role that fails with `TAKEN` if the user has no grant. It changes nothing on the server."""
+    """Returns the role that fails with `TAKEN` if the user has no grant. It changes nothing on the server."""
     grants = f"SELECT 1 FROM mysql.db WHERE User=X'{username.hex()}'"
-    check = statement_role(keystone_namespace, _unless(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({grants})"))
+    check = statement_role(keystone_namespace, _fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({grants})"))
     return {**check, "revocation_statements": ["DO 0"]}
 
 
-def _unless_keyed(schema: str, key: str) -> str:
+def _fail_if_foreign(schema: str, key: str) -> str:
     of_others = f"SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT<>'{key}'"
-    return _unless(f"SELECT 1 FROM information_schema.SCHEMATA WHERE {of_others}")
+    return _fail_if_any(f"SELECT 1 FROM information_schema.SCHEMATA WHERE {of_others}")
 
 
 def _drop(schema: str) -> str:
-    """Waits only a second for other sessions, because OpenBao issues no credential on this connection meanwhile."""
+    """Returns the DROP. It waits only a second for a lock, because OpenBao issues no credential meanwhile."""
     return f"SET STATEMENT lock_wait_timeout=1 FOR DROP DATABASE IF EXISTS `{schema}`"
 
 
-def _by_hand(schema: str) -> str:
-    """Finds the schema unless it is as mariadb-operator creates it."""
+def _select_tables(schema: str) -> str:
+    return f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
+
+
+def _select_if_made_by_hand(schema: str) -> str:
+    """Returns a query that finds the schema if its comment or collation is not what mariadb-operator gives it."""
     differs = f"SCHEMA_NAME='{schema}' AND (SCHEMA_COMMENT<>'' OR DEFAULT_COLLATION_NAME<>'{COLLATION}')"
     return f"SELECT 1 FROM information_schema.SCHEMATA WHERE {differs}"
 
 
-def _unless(query: str) -> str:
-    """Fails with `TAKEN` if the query finds anything."""
+def _fail_if_any(query: str) -> str:
+    """Returns a statement that fails with `TAKEN` (a subquery with two rows) if the query finds anything."""
     return f"SET @c5c3 = IF(EXISTS({query}), (SELECT 1 UNION ALL SELECT 2), 0)"
 
 
 def same_role(stored: Mapping[str, Any], wanted: Role) -> bool:
     """True if the stored role matches. Statements are compared exactly, and TTLs in seconds."""
     for field, value in wanted.items():
-        have = stored.get(field)
+        stored_value = stored.get(field)
         if field.endswith("_ttl"):
-            have = seconds(have)
-        if have != value:
+            stored_value = seconds(stored_value)
+        if stored_value != value:
             return False
     return True

@@ -17,18 +17,16 @@ from activities.clients.openbao.stores import OtherProvider, bao_of, stored_bao
 from activities.delivery.stores import store_fault
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
-from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import LEASE, SECRET, VAULT_DYNAMIC_SECRET, Kind
+from workflows.api.kinds import LEASE, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, Bao, Vault
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
-from workflows.mariadbdatabase.removal import Claim
+from workflows.mariadbdatabase.removal import SchemaClaim
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import child_of
 from workflows.reconcile.payloads import START_TO_CLOSE, STEP_DEADLINE
-from workflows.reconcile.verdict import WAIT_SECONDS, Verdict
+from workflows.reconcile.verdict import WAIT_SECONDS, not_ready
 
 _log = logging.getLogger(__name__)
 
@@ -37,16 +35,16 @@ _REQUEST_SECONDS = (START_TO_CLOSE - STEP_DEADLINE).total_seconds()
 _MARGIN_SECONDS = 4.0
 """Requests end this long before Temporal's timeout, so that the step can report which backend did not respond."""
 
-_NEW = timedelta(minutes=10)
+_YOUNGEST_REISSUED = timedelta(minutes=10)
 """Minimum age of a client certificate before it is reissued. Orders share it, so one reissue is enough."""
 
-_LAST_RESORT = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
+_DEFAULT_STORE = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 """The store that CobaltCore uses when the plane is gone."""
 
 
 @dataclass(frozen=True)
 class DatabaseContext(StepContext):
-    """A step context with accessors for a MariaDBDatabase."""
+    """A step context with accessors for a MariaDBDatabase. `bao` is OpenBao's address, once the step has read it."""
 
     bao: Bao = field(default_factory=Bao)
 
@@ -57,6 +55,10 @@ class DatabaseContext(StepContext):
     @property
     def schema_name(self) -> str:
         return self.spec.effective_name(self.inputs.ref.name)
+
+    @property
+    def role_name(self) -> str:
+        return manifests.role_name(self.inputs.ref, self.inputs.order.plane_namespace)
 
     @cached_property
     def order(self) -> DatabaseOrder:
@@ -76,37 +78,39 @@ class DatabaseContext(StepContext):
         )
 
 
-async def issuer_of(ctx: DatabaseContext) -> Bao | None:
-    """The OpenBao that issued the order's credentials, from the plane's store or else from the order's generator.
+async def find_openbao(ctx: DatabaseContext) -> Bao | None:
+    """Returns the address of the OpenBao that has issued the order's credentials.
 
-    None if there is no generator and the store has another provider.
+    The plane's store has it, or else the order's generator. Returns None if the order has no generator and the store
+    uses another provider than OpenBao.
     """
-    management, ref, namespace = ctx.management, _LAST_RESORT, ctx.inputs.order.plane_namespace
+    namespace = ctx.inputs.order.plane_namespace
+    store_ref = _DEFAULT_STORE
     if ctx.inputs.plane is not None:
-        ref = ctx.plane.store_ref
+        store_ref = ctx.plane.store_ref
         with suppress(OtherProvider):
-            if (stored := await stored_bao(management, ref, namespace)) is not None:
-                return stored
-    generator = await management.get(VAULT_DYNAMIC_SECRET, namespace, manifests.credentials_name(ctx.inputs.ref))
+            if bao := await stored_bao(ctx.management, store_ref, namespace):
+                return bao
+
+    name = manifests.credentials_name(ctx.inputs.ref)
+    generator = await ctx.read_once(ctx.management, VAULT_DYNAMIC_SECRET, namespace, name)
     if generator is not None:
         return Bao.of(Vault.model_validate(generator["spec"]["provider"]))
-    with suppress(OtherProvider):
-        return await bao_of(management, ref, namespace)
-    return None
+    try:
+        return await bao_of(ctx.management, store_ref, namespace)
+    except OtherProvider:
+        return None
 
 
 @asynccontextmanager
-async def store_named(ctx: DatabaseContext) -> AsyncIterator[None]:
-    """Names the missing store if OpenBao does not respond at the default address, which is used without a store."""
+async def naming_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
+    """Adds the likely cause to an error: the plane's store is missing, so only the default address was tried."""
     try:
         yield
     except OpenBaoError as error:
         namespace = ctx.plane.namespace
-        if (
-            not error.status
-            and ctx.bao == Bao()
-            and not await stored_bao(ctx.management, ctx.plane.store_ref, namespace)
-        ):
+        default_is_silent = not error.status and ctx.bao == Bao()
+        if default_is_silent and not await stored_bao(ctx.management, ctx.plane.store_ref, namespace):
             error.args = (
                 f"{await store_fault(ctx, namespace)} It has OpenBao's address: create it with `c5c3-orders openbao"
                 f" setup-eso-tenant {namespace}`. The default address has failed: {error}",
@@ -115,10 +119,10 @@ async def store_named(ctx: DatabaseContext) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def trusted(ctx: DatabaseContext) -> AsyncIterator[None]:
-    """Has the client certificate reissued if OpenBao turns out to use another authority.
+async def reissuing_untrusted_certificate(ctx: DatabaseContext) -> AsyncIterator[None]:
+    """Has cert-manager reissue the client certificate if a request fails because OpenBao uses another CA.
 
-    cert-manager does not reissue it when the authority is renewed, so logins would fail until it expires.
+    cert-manager does not reissue it when the CA is renewed, so logins would fail until it expires.
     """
     try:
         yield
@@ -134,51 +138,52 @@ async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
     secret = await ctx.management.get(SECRET, namespace, CLIENT)
     meta = secret["metadata"] if secret else {}
     if (meta.get("annotations") or {}).get("cert-manager.io/certificate-name") != CLIENT:
-        return
-    if datetime.now(UTC) - datetime.fromisoformat(meta["creationTimestamp"]) < _NEW:
+        return  # cert-manager has not written this Secret, and would not replace it
+    if datetime.now(UTC) - datetime.fromisoformat(meta["creationTimestamp"]) < _YOUNGEST_REISSUED:
         return
     await guard.check()
     await ctx.management.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
     _log.warning("the client certificate for OpenBao is from a former authority, reissuing it", extra=ctx.log)
 
 
-async def claim_of(ctx: DatabaseContext, name: str) -> Claim | None:
-    """The schema's claim, which may be another order's."""
+async def read_client(ctx: DatabaseContext) -> dict[str, bytes]:
+    """Returns the data of the Secret with the client certificate for OpenBao. It is empty if the Secret is missing."""
+    return decoded(await ctx.read_once(ctx.management, SECRET, ctx.inputs.order.plane_namespace, CLIENT))
+
+
+def is_issued(client: dict[str, bytes]) -> bool:
+    """True if the client certificate's Secret has the certificate, its key and the CA."""
+    return all(client.get(key) for key in CLIENT_KEYS)
+
+
+async def read_claim(ctx: DatabaseContext, name: str) -> SchemaClaim | None:
+    """Reads the Lease that claims a schema. It may belong to another order."""
     lease = await ctx.management.get(LEASE, ctx.inputs.order.plane_namespace, name)
     if lease is None:
         return None
     labels = lease["metadata"].get("labels") or {}
-    return Claim(
+    return SchemaClaim(
         holder=lease["spec"].get("holderIdentity") or "",
         key=labels.get(manifests.SCHEMA_KEY, ""),
-        retained=labels.keys().isdisjoint(manifests.marks(ctx.inputs.ref, "").labels),
+        retained=labels.keys().isdisjoint(ctx.marks.labels),
     )
 
 
-def child(kind: Kind, raw: Object | None) -> Child | None:
-    return child_of(kind, raw) if raw else None
+def decoded(secret: Object | None) -> dict[str, bytes]:
+    """Returns the Secret's data without its base64 encoding. It is empty for a missing Secret."""
+    data = secret.get("data") if secret else None
+    return {key: b64decode(value) for key, value in (data or {}).items()}
 
 
-def values(secret: Object | None) -> dict[str, bytes]:
-    return {key: b64decode(value) for key, value in ((secret or {}).get("data") or {}).items()}
-
-
-def complete(client: Object | None) -> bool:
-    have = values(client)
-    return all(have.get(key) for key in CLIENT_KEYS)
-
-
-def until(guard: WriteGuard | None, at_most: float = 60.0) -> float:
-    """The monotonic deadline for the step's requests. It leaves time to report a timeout."""
+def request_deadline(guard: WriteGuard | None, at_most: float = 60.0) -> float:
+    """Returns the `time.monotonic()` at which the step's requests must end, so that it can still report a timeout."""
     left = guard.left if guard is not None else STEP_DEADLINE.total_seconds()
     return time.monotonic() + min(max(left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS, at_most)
 
 
-def unavailable(type_: str, plane: ControlPlane, error: Exception) -> Decision:
+def cluster_unavailable(condition: str, plane: ControlPlane, error: Exception) -> Decision:
+    """Reports on this condition that the cluster with Keystone and the MariaDB is not registered or not usable."""
     message = (
         f"Cluster {plane.keystone_cluster!r}, where Keystone of ControlPlane {plane.key} is, cannot be used: {error}."
     )
-    reason = reasons.CLUSTER_UNAVAILABLE
-    return Decision(
-        verdict=Verdict(type=type_, status=False, reason=reason, message=message, requeue_after=WAIT_SECONDS)
-    )
+    return Decision(verdict=not_ready(condition, reasons.CLUSTER_UNAVAILABLE, message, WAIT_SECONDS))

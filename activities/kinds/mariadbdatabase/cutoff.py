@@ -7,8 +7,14 @@ order makes both again, and External Secrets fetches at once.
 from __future__ import annotations
 
 from activities.clients.errors import OpenBaoError
-from activities.kinds.mariadbdatabase.context import DatabaseContext, issuer_of, until, values
-from activities.kinds.mariadbdatabase.removal import withdraw
+from activities.kinds.mariadbdatabase.context import (
+    DatabaseContext,
+    decoded,
+    find_openbao,
+    read_client,
+    request_deadline,
+)
+from activities.kinds.mariadbdatabase.revocation import has_grant, remove_role
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET, VAULT_DYNAMIC_SECRET
@@ -17,14 +23,13 @@ from workflows.api.openbao import CLIENT, Bao
 from workflows.children.progress import Progress, done, impossible, of_removal, pending
 from workflows.children.removal import decide_removal
 from workflows.mariadbdatabase import delivery, kind, manifests, removal
-from workflows.mariadbdatabase.schema import checking
 
 _WHAT = "database users"
 
 
 @implements(kind.DROP_USERS)
 async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
-    """An undo finishes the work too, but does not wait for a server that is down."""
+    """Drops the order's SQL users. An undo finishes that work too, but does not wait for a server that is down."""
     ctx = DatabaseContext.of(shared)
     try:
         progress = await _drop_users(ctx)
@@ -33,7 +38,9 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
             message = f"They may not have been dropped; end them with `c5c3-orders rotate --now`. OpenBao: {error}"
             return impossible(_WHAT, message)
         return pending(_WHAT, f"OpenBao cannot drop them: {error}")
-    return Progress() if lockout.undo and not progress.linger else progress
+    if lockout.undo and not progress.linger:
+        return Progress()  # nothing is pending, and the order gives the access back by itself
+    return progress
 
 
 async def _drop_users(ctx: DatabaseContext) -> Progress:
@@ -44,10 +51,12 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
         could_fetch = bool(projection.seen.of_kind(EXTERNAL_SECRET))
         had_users = bool(projection.seen.children)
 
-        bao = await issuer_of(ctx)
-        if bao is None or not await withdraw(ctx, bao, ctx.guard):
+        bao = await find_openbao(ctx)
+        if bao is None or not await remove_role(ctx, bao, ctx.guard):
+            if not had_users:
+                return Progress()
             cause = f"OpenBao cannot be reached without the plane's secret store and Secret {namespace}/{CLIENT}."
-            return pending(_WHAT, cause) if had_users else Progress()
+            return pending(_WHAT, cause)
         if not could_fetch:
             return done(_WHAT, delivery.OPEN_SESSIONS)
         if user := await _user_without_lease(ctx, bao):
@@ -55,18 +64,16 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
             return impossible(_WHAT, cause)
 
         removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
-    await withdraw(ctx, bao, ctx.guard)  # a fetch may have come between the revocation and the role's deletion
+    await remove_role(ctx, bao, ctx.guard)  # a fetch may have come between the revocation and the role's deletion
     return of_removal(_WHAT, removing, delivery.OPEN_SESSIONS)
 
 
 async def _user_without_lease(ctx: DatabaseContext, bao: Bao) -> str:
-    """The delivered user if it still has its grant, as after a restore of OpenBao."""
-    ref, namespace = ctx.inputs.ref, ctx.plane.namespace
-    user = values(await ctx.management.get(SECRET, namespace, manifests.credentials_name(ref))).get("username")
+    """Returns the delivered user if it has survived the revocation, as after a restore of OpenBao. Otherwise empty."""
+    secret = await ctx.management.get(SECRET, ctx.plane.namespace, manifests.credentials_name(ctx.inputs.ref))
+    user = decoded(secret).get("username")
     if not user:
         return ""
-    client = values(await ctx.management.get(SECRET, namespace, CLIENT))
-    role = checking(user, ctx.plane.keystone_namespace)
-    async with ctx.openbao.session(bao, client, until(ctx.guard)) as session:
-        has_grant = await session.run(manifests.checking_role_name(ref, namespace), role)
-    return user.decode(errors="replace") if has_grant else ""
+    async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(ctx.guard)) as session:
+        has_access = await has_grant(ctx, session, user)
+    return user.decode(errors="replace") if has_access else ""

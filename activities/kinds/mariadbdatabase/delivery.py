@@ -1,4 +1,4 @@
-"""Delivers the Secret beside a MariaDBDatabase. Values are compared by fingerprint and written in one apply."""
+"""Copies the credential that External Secrets has fetched into the Secret beside a MariaDBDatabase."""
 
 from __future__ import annotations
 
@@ -7,22 +7,22 @@ import logging
 import time
 from base64 import b64encode
 from contextlib import suppress
+from dataclasses import replace
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, Unregistered
-from activities.kinds.mariadbdatabase.context import DatabaseContext, child, unavailable, values
+from activities.kinds.mariadbdatabase.context import DatabaseContext, cluster_unavailable, decoded
 from activities.projection.guard import WriteGuard
-from activities.projection.writes import apply_onto
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.delivery.address import Address
-from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import delivery, kind, manifests, reasons
+from workflows.mariadbdatabase.delivery import Content
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen, fingerprint, mention
+from workflows.reconcile.observed import Key, child_of, fingerprint, mention
 
 _log = logging.getLogger(__name__)
 
@@ -34,124 +34,108 @@ _STATUS_SECONDS = 3.0
 async def deliver_database(shared: StepContext) -> Decision:
     """Writes the credential and the database's address into the Secret beside the order."""
     ctx = DatabaseContext.of(shared)
-    # The earlier step has only the credential's fingerprints, and the URL needs its values.
-    known = None if delivery.wants_url(ctx.spec) else next(iter(ctx.earlier), None)
     try:
-        to = delivery.address(ctx.order, await _server(ctx, known))
-        if isinstance(to, Decision):
-            return to
-        state, data = await _read(ctx, to, known)
+        to = delivery.address(ctx.order, await _read_server(ctx))
+        if to is None:
+            return delivery.no_address(ctx.order)
+        ca = await _read_ca(ctx)
     except (Unregistered, BadKubeconfig) as error:
-        return unavailable(reasons.DELIVERY_READY, ctx.plane, error)
-    decision = delivery.decide_delivery(ctx.order, to, state)
-    if not decision.writes or ctx.guard is None:
-        return decision
-    return delivery.decide_delivery(ctx.order, to, await _write(ctx, ctx.guard, state, data))
+        return cluster_unavailable(reasons.DELIVERY_READY, ctx.plane, error)
 
-
-async def _read(
-    ctx: DatabaseContext, to: Address, known: Seen | None
-) -> tuple[delivery.DeliveryState, dict[str, bytes]]:
-    """The fingerprints for the decision, and the values for the write."""
-    ca_raw, where = await _ca(ctx)
-    live, (credential, refreshed, login) = await asyncio.gather(
-        ctx.home.get(SECRET, ctx.inputs.ref.namespace, delivered_name(ctx.inputs.ref)),
-        _credential(ctx, known),
+    name = manifests.credentials_name(ctx.inputs.ref)
+    credential, external_secret = await asyncio.gather(
+        ctx.read_once(ctx.management, SECRET, ctx.plane.namespace, name),
+        ctx.read_once(ctx.management, EXTERNAL_SECRET, ctx.plane.namespace, name),
     )
-    place = {"host": to.host, "port": str(to.port), "database": ctx.order.schema_name}
-    data = {key: value.encode() for key, value in place.items()} | login
-    ca = None
-    if where is not None:
-        bundle = values(ca_raw).get(delivery.CA, b"")
-        ca = delivery.Ca(where=where, value=fingerprint(bundle))
-        data[delivery.CA] = bundle
-    if delivery.wants_url(ctx.spec):
-        user, password = login.get("username", b""), login.get("password", b"")
-        data[delivery.URL_KEY] = delivery.url(ctx.order, to, user, password, tls=ca is not None).encode()
-    wanted = {key: fingerprint(value) for key, value in data.items()}
-    if credential is not None:
-        wanted |= {key: credential.data.get(key, "") for key in ("username", "password")}
-    state = delivery.DeliveryState(
-        credential=credential, refreshed=refreshed, ca=ca, live=child(SECRET, live), wanted=wanted
-    )
-    return state, data
+    values = _values(ctx, to, decoded(credential), ca)
+    fingerprints = {key: fingerprint(value) for key, value in values.items()}
+    return await _deliver(ctx, Content(to, fingerprints, _refresh_time(external_secret)), values)
 
 
-async def _write(
-    ctx: DatabaseContext, guard: WriteGuard, state: delivery.DeliveryState, data: dict[str, bytes]
-) -> delivery.DeliveryState:
-    order, live = ctx.order, state.live
-    await guard.check()
-    encoded = {key: b64encode(value).decode() for key, value in data.items()}
-    uid = live.metadata.uid if live else None
-    after = await apply_onto(ctx.home, SECRET, {**manifests.delivered(order), "data": encoded}, uid)
-    _log.info("credential delivered", extra={**ctx.log, "child": f"Secret {delivered_name(order.ref)}"})
-    state = state.model_copy(update={"live": child(SECRET, after)})
-    if _another_user(live, state):
-        state = state.model_copy(update={"refreshed": await _refreshed(ctx, guard, state.refreshed)})
-        # Logged once per change of user, so that the log shows the cadence of refreshes.
-        username = data["username"].decode(errors="replace")
-        more = {**ctx.log, "username": username, "refreshTime": state.refreshed}
-        _log.info("delivered a refreshed database credential", extra=more)
-    return state
-
-
-async def _refreshed(ctx: DatabaseContext, guard: WriteGuard, read: str) -> str:
-    """The credential's fetch time. External Secrets reports it shortly after the write that triggered this step."""
-    name, namespace = manifests.credentials_name(ctx.inputs.ref), ctx.plane.namespace
-    until = time.monotonic() + min(_STATUS_SECONDS, guard.left)
-    with suppress(ClusterError):  # the delivery has already succeeded
-        while read == ctx.inputs.order.status.get("credentialsRefreshedAt") and time.monotonic() < until:
-            await asyncio.sleep(_STATUS_SECONDS / 10)
-            read = _refresh_time(await ctx.management.get(EXTERNAL_SECRET, namespace, name)) or read
-    return read
-
-
-async def _credential(ctx: DatabaseContext, known: Seen | None) -> tuple[Child | None, str, dict[str, bytes]]:
-    """The Secret that External Secrets wrote, its refresh time, and its values unless it comes from `known`."""
+async def _deliver(ctx: DatabaseContext, content: Content, values: dict[str, bytes]) -> Decision:
     order = ctx.order
-    if known is not None:
-        external = known.of(manifests.external_secret(order))
-        return known.of(manifests.credentials(order)), external.status.refresh_time if external else "", {}
-    secret, fetched = await asyncio.gather(
-        ctx.management.get(SECRET, order.plane.namespace, manifests.credentials_name(order.ref)),
-        ctx.management.get(EXTERNAL_SECRET, order.plane.namespace, manifests.credentials_name(order.ref)),
-    )
-    login = {key: value for key, value in values(secret).items() if key in ("username", "password")}
-    return child(SECRET, secret), _refresh_time(fetched), login
+    secret = manifests.delivered(order)
+
+    def fill(body: Object) -> Object:
+        return {**body, "data": {key: b64encode(value).decode() for key, value in values.items()}}
+
+    async with ctx.projection_over({SECRET: ctx.home}, fill=fill) as projection:
+        await projection.get(secret)
+        former_user = _user_in(projection.seen.of(secret))
+        decision = await projection.drive(lambda seen: delivery.decide_delivery(order, content, seen.of(secret)))
+        live = projection.seen.of(secret)
+
+    if ctx.guard is None or former_user in ("", _user_in(live)):
+        return decision
+    # The write has replaced an earlier user. The status has to show when the new user was fetched.
+    refreshed_at = await _await_refresh_time(ctx, ctx.guard, content.refreshed_at)
+    details = {**ctx.log, "username": values["username"].decode(errors="replace"), "refreshTime": refreshed_at}
+    _log.info("delivered a refreshed database credential", extra=details)
+    return delivery.decide_delivery(order, replace(content, refreshed_at=refreshed_at), live)
 
 
-async def _server(ctx: DatabaseContext, known: Seen | None) -> Child | None:
-    """The MariaDB, for an order that is on its cluster and reaches it by its Service."""
-    if ctx.inputs.ref.cluster != ctx.plane.keystone_cluster:
+def _values(ctx: DatabaseContext, to: Address, credential: dict[str, bytes], ca: bytes | None) -> dict[str, bytes]:
+    """Returns the data of the delivered Secret. `ca` is None without TLS."""
+    user = credential.get("username", b"")
+    password = credential.get("password", b"")
+    values = {
+        "host": to.host.encode(),
+        "port": str(to.port).encode(),
+        "database": ctx.schema_name.encode(),
+        "username": user,
+        "password": password,
+    }
+    if ca is not None:
+        values[delivery.CA] = ca
+    if delivery.wants_url(ctx.spec):
+        values[delivery.URL_KEY] = delivery.url(ctx.order, to, user, password, tls=ca is not None).encode()
+    return values
+
+
+async def _read_server(ctx: DatabaseContext) -> Child | None:
+    """Reads the MariaDB, whose spec decides on the Service and the port. None if the order does not use the Service."""
+    if not delivery.uses_service(ctx.order):
         return None
-    body = manifests.mariadb(ctx.order)
-    if known is not None:
-        return known.of(body)
+    server = manifests.mariadb(ctx.order)
     keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
-    meta = body["metadata"]
-    live = await keystone.get(MARIADB, meta["namespace"], meta["name"])
-    if live is None:
-        raise ClusterError(f"reading {mention(body)}", 404, "NotFound", "so its address is unknown")
-    return child(MARIADB, live)
+    raw = await ctx.read_once(keystone, *Key.of(server))
+    if raw is None:
+        raise ClusterError(f"reading {mention(server)}", 404, "NotFound", "so its address is unknown")
+    return child_of(MARIADB, raw)
 
 
-async def _ca(ctx: DatabaseContext) -> tuple[Object | None, str | None]:
-    """The Secret with the database's CA, and its expected location. Both are None without TLS."""
-    name, namespace = delivery.ca_secret(ctx.plane), ctx.plane.keystone_namespace
+async def _read_ca(ctx: DatabaseContext) -> bytes | None:
+    """Returns the database's CA certificate. None without TLS, and empty while the certificate is missing."""
+    name = delivery.ca_secret(ctx.plane)
     if name is None:
-        return None, None
+        return None
     if not name:
-        return None, f"no Secret (caBundleSecretRef of ControlPlane {ctx.plane.key} names none)"
+        return b""
     keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
-    return await keystone.get(SECRET, namespace, name), f"Secret {namespace}/{name}"
+    secret = await keystone.get(SECRET, ctx.plane.keystone_namespace, name)
+    return decoded(secret).get(delivery.CA, b"")
 
 
-def _refresh_time(external: Object | None) -> str:
-    return str(((external or {}).get("status") or {}).get("refreshTime") or "")
+async def _await_refresh_time(ctx: DatabaseContext, guard: WriteGuard, refresh_time: str) -> str:
+    """Waits briefly for a `refreshTime` that the order has not reported yet, and returns the latest one.
+
+    External Secrets writes its Secret first, which triggers this step, and its own status a moment later.
+    """
+    name = manifests.credentials_name(ctx.inputs.ref)
+    reported = ctx.inputs.order.status.get("credentialsRefreshedAt")
+    deadline = time.monotonic() + min(_STATUS_SECONDS, guard.left)
+    with suppress(ClusterError):  # the delivery has already succeeded
+        while refresh_time == reported and time.monotonic() < deadline:
+            await asyncio.sleep(_STATUS_SECONDS / 10)
+            external_secret = await ctx.management.get(EXTERNAL_SECRET, ctx.plane.namespace, name)
+            refresh_time = _refresh_time(external_secret) or refresh_time
+    return refresh_time
 
 
-def _another_user(before: Child | None, state: delivery.DeliveryState) -> bool:
-    """True if the delivered user replaces an earlier one."""
-    old = before.data.get("username") if before else ""
-    return bool(old) and old != state.wanted["username"]
+def _refresh_time(external_secret: Object | None) -> str:
+    return child_of(EXTERNAL_SECRET, external_secret).status.refresh_time if external_secret else ""
+
+
+def _user_in(secret: Child | None) -> str:
+    """Returns the fingerprint of the user name in this Secret, or an empty string."""
+    return secret.data.get("username", "") if secret else ""

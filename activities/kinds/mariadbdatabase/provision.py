@@ -1,14 +1,16 @@
 """The provisioning step of a MariaDBDatabase.
 
-`workflows.mariadbdatabase` makes its two decisions. The OpenBao role is written between them.
+It has three parts: the prerequisites in Kubernetes, the work in OpenBao, and the children that fetch the credential.
+`workflows.mariadbdatabase.provision` decides on the first and the last.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import suppress
-from dataclasses import replace
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field, replace
 
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import Cluster
@@ -17,31 +19,30 @@ from activities.clients.openbao.sessions import Session
 from activities.clients.openbao.stores import bao_of
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
-    claim_of,
-    complete,
-    store_named,
-    trusted,
-    unavailable,
-    until,
-    values,
+    cluster_unavailable,
+    decoded,
+    is_issued,
+    naming_missing_store,
+    read_claim,
+    reissuing_untrusted_certificate,
+    request_deadline,
 )
 from activities.kinds.mariadbdatabase.delivery import deliver_database
+from activities.kinds.mariadbdatabase.revocation import has_grant
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.errors import with_status
 from activities.step.functions import implements
-from workflows.api.kinds import DATABASE, MARIADB, SECRET
-from workflows.api.openbao import CLIENT, CLIENT_KEYS
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, SECRET
+from workflows.api.openbao import CLIENT, Bao
 from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
-from workflows.mariadbdatabase import kind, manifests, provision, reasons
+from workflows.mariadbdatabase import credential, kind, manifests, provision, reasons, schema
 from workflows.mariadbdatabase.manifests import SCHEMA_HASH
-from workflows.mariadbdatabase.schema import checking, claiming, recreated, same_role
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen, fingerprint
+from workflows.reconcile.observed import Key, Seen, fingerprint
 
 _log = logging.getLogger(__name__)
-
 
 _CHECK_SECONDS = 1.5
 """Time limit for looking up a user. A MariaDB that hangs must not make OpenBao count as slow."""
@@ -50,160 +51,221 @@ _TIME_RESOLUTION = 1.0
 """The pause before a requested fetch. The time of a fetch identifies its credential, and has whole seconds."""
 
 
+@dataclass(frozen=True)
+class _Inputs:
+    """Holds what the step has read for its work in OpenBao. Decisions do not receive these values.
+
+    client  the data of the client certificate's Secret
+    user    the name of the SQL user that External Secrets has fetched last; empty before the first fetch
+    """
+
+    bao: Bao
+    client: dict[str, bytes] = field(repr=False)
+    user: bytes
+
+
 @implements(kind.PROVISION)
 async def provision_database(shared: StepContext) -> Decision:
     """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
     ctx = DatabaseContext.of(shared)
-    await _keep_delivered(ctx)
+    if ctx.guard is not None and ctx.inputs.order.status.get("secretName"):
+        await _keep_delivered(ctx)
+        ctx.forget_reads()  # the delivery may have waited for External Secrets
     try:
         keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
     except (Unregistered, BadKubeconfig) as error:
-        return unavailable(reasons.DATABASE_READY, ctx.plane, error)
+        return cluster_unavailable(reasons.DATABASE_READY, ctx.plane, error)
     async with ctx.projection_over({MARIADB: keystone, DATABASE: keystone}) as projection:
         await _read_server(ctx, projection, keystone)
-        decision = provision.decide_name(ctx.order, projection.seen) or await _provision(ctx, projection)
+        decision = provision.check_server_and_name(ctx.order, projection.seen)
+        if decision is None:
+            decision = await _provision(ctx, projection)
     _log_collision(ctx, decision, projection.seen)
-    ctx.earlier.append(projection.seen)
     return decision
 
 
 async def _keep_delivered(ctx: DatabaseContext) -> None:
     """Delivers a refreshed credential before anything else can fail, because the old one expires within a day."""
-    if ctx.guard is not None and ctx.inputs.order.status.get("secretName"):
-        with suppress(ClusterError):
-            await deliver_database(ctx)
-
-
-# -- schema and credential ------------------------------------------------------------------------------------
-
-
-async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
-    """Reads the MariaDB and the order's Database. Before that is created, reads those that may have its schema."""
-    place, name = ctx.plane.keystone_namespace, manifests.database(ctx.order)["metadata"]["name"]
-    # The worker has no right to get a Database. A list by name costs the same.
-    found, _ = await asyncio.gather(
-        keystone.list(DATABASE, place, name=name), projection.get(manifests.mariadb(ctx.order))
-    )
-    for live in found["items"]:
-        projection.take(DATABASE, live)
-    if found["items"] or ctx.guard is None:
-        return
-    same, unlabelled = await asyncio.gather(
-        keystone.list(DATABASE, place, labels=manifests.schema_label(ctx.schema_name)),
-        keystone.list(DATABASE, place, labels={f"!{SCHEMA_HASH}": None}),
-    )
-    for live in (*same["items"], *unlabelled["items"]):
-        if ((live.get("spec") or {}).get("name") or live["metadata"]["name"]) == ctx.schema_name:
-            projection.take(DATABASE, live)
+    with suppress(ClusterError):
+        await deliver_database(ctx)
 
 
 async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
-    """The two decisions, with OpenBao between them."""
-    ctx, client, user = await _read(ctx, projection)
-    order, revoked = ctx.order, ""
-    ground = await projection.drive(lambda seen: provision.decide_ground(order, seen))
-    if not ground.verdict.status:
-        return ground
-    if ctx.guard is not None or ctx.inputs.order.was_ready:  # a waiting order would log in at every poll
-        if not all(client.get(key) for key in CLIENT_KEYS):  # it was issued while this step waited
-            client = values(await ctx.management.get(SECRET, order.plane.namespace, CLIENT))
-        async with store_named(ctx), trusted(ctx), ctx.openbao.session(ctx.bao, client, until(ctx.guard)) as bao:
-            stored = await bao.read_role(order.role_name)
-            if refusal := await _claim_schema(ctx, projection.seen, bao) or await _write_role(ctx, bao, stored):
+    inputs = await _read_beside_plane(ctx, projection)
+    ctx = replace(ctx, bao=inputs.bao)
+    order = ctx.order
+    prerequisites = await projection.drive(lambda seen: provision.decide_prerequisites(order, seen))
+    if not prerequisites.verdict.status:
+        return prerequisites
+
+    dropped_user = ""
+    if ctx.guard is not None or ctx.inputs.order.was_ready:
+        async with _session(ctx, inputs.client) as session:
+            stored_role = await session.read_role(order.role_name)
+            if refusal := await _claim_schema(ctx, projection.seen, session):
                 return refusal
-            if provision.must_revoke(order, projection.seen):
-                await _revoke_all(ctx, bao, user)
-            else:
-                revoked = await _revoked(ctx, projection.seen, bao, user)
+            if unwritten := await _write_role(ctx, session, stored_role):
+                return unwritten
+            if credential.must_revoke(order, projection.seen):
+                await _revoke_all(ctx, session, inputs.user)
+            elif await _has_lost_access(ctx, projection.seen, session, inputs.user):
+                dropped_user = fingerprint(inputs.user)
     elif ctx.inputs.order.status.get("roleName") != order.role_name:
-        return provision.role_due(order)
-    is_requested = bool(provision.unrecorded(order, projection.seen))
+        return _role_is_due(ctx)  # the poll of a waiting order relies on the status, or it would log in every time
+    return await _fetch(ctx, projection, dropped_user)
+
+
+async def _fetch(ctx: DatabaseContext, projection: Projection, dropped_user: str) -> Decision:
+    """Creates the Database and the children that fetch the credential, and passes on a request for a new one."""
+    order = ctx.order
+    is_requested = bool(credential.new_requests(order, projection.seen))
     if is_requested and ctx.guard is not None:
         await asyncio.sleep(_TIME_RESOLUTION)
-    if revoked or is_requested:
+    if dropped_user or is_requested:
         projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(order.ref))
     with with_status(roleName=order.role_name):
-        return await projection.drive(lambda seen: provision.decide_credential(order, seen, revoked))
+        return await projection.drive(lambda seen: credential.decide_credential(order, seen, dropped_user))
 
 
-async def _read(ctx: DatabaseContext, projection: Projection) -> tuple[DatabaseContext, dict[str, bytes], bytes]:
-    """Reads the children beside the plane. Returns a context with `bao` set, the client certificate and the user."""
-    namespace, order = ctx.plane.namespace, ctx.order
-    client = database_engine.client_secret(namespace)["metadata"]
-    raw, credential, bao, _ = await asyncio.gather(
-        ctx.management.get(SECRET, namespace, client["name"]),
-        ctx.management.get(SECRET, namespace, manifests.credentials_name(order.ref)),
-        bao_of(ctx.management, ctx.plane.store_ref, namespace),
-        projection.get(
-            database_engine.certificate(namespace),
-            manifests.generator(order),
-            manifests.external_secret(order),
-        ),
+# -- reads -------------------------------------------------------------------------------------------------------------
+
+
+async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
+    """Reads the MariaDB and the order's Database. Before that is created, reads the Databases with the same schema."""
+    namespace = ctx.plane.keystone_namespace
+    name = manifests.database(ctx.order)["metadata"]["name"]
+    # The worker has no right to get a Database. A list by name costs the same.
+    own, server = await asyncio.gather(
+        keystone.list(DATABASE, namespace, name=name),
+        ctx.read_once(keystone, *Key.of(manifests.mariadb(ctx.order))),
     )
-    projection.take(SECRET, raw)
-    projection.take(SECRET, credential)
-    user = values(credential).get("username", b"")
-    if not provision.fetched(order, projection.seen):
+    projection.take(MARIADB, server)
+    for raw in own["items"]:
+        projection.take(DATABASE, raw)
+    if own["items"] or ctx.guard is None:
+        return
+
+    # Only the Databases that we create have the label, so all others have to be compared by name.
+    labelled, unlabelled = await asyncio.gather(
+        keystone.list(DATABASE, namespace, labels=manifests.schema_label(ctx.schema_name)),
+        keystone.list(DATABASE, namespace, labels={f"!{SCHEMA_HASH}": None}),
+    )
+    for raw in (*labelled["items"], *unlabelled["items"]):
+        if manifests.schema_of(raw.get("spec") or {}, raw["metadata"]["name"]) == ctx.schema_name:
+            projection.take(DATABASE, raw)
+
+
+async def _read_beside_plane(ctx: DatabaseContext, projection: Projection) -> _Inputs:
+    """Reads the objects in the plane's namespace, and follows the Secrets that have yet to be written."""
+    order = ctx.order
+    namespace = ctx.plane.namespace
+    name = manifests.credentials_name(order.ref)
+    client_secret, fetched_secret, external_secret, bao, _ = await asyncio.gather(
+        ctx.management.get(SECRET, namespace, CLIENT),
+        ctx.read_once(ctx.management, SECRET, namespace, name),
+        ctx.read_once(ctx.management, EXTERNAL_SECRET, namespace, name),
+        bao_of(ctx.management, ctx.plane.store_ref, namespace),
+        projection.get(database_engine.certificate(namespace), manifests.generator(order)),
+    )
+    projection.take(SECRET, client_secret)
+    projection.take(SECRET, fetched_secret)
+    projection.take(EXTERNAL_SECRET, external_secret)
+
+    client = decoded(client_secret)
+    if not credential.has_fetched(order, projection.seen):
         await projection.get(manifests.service_account(namespace))
-    if not complete(raw):
-        projection.follow_secret(namespace, client["name"])
-    if not provision.issued(order, projection.seen):
-        projection.follow_secret(namespace, manifests.credentials_name(order.ref))
-    return replace(ctx, bao=bao), values(raw), user
+    if not is_issued(client):
+        projection.follow_secret(namespace, CLIENT)
+    if not credential.has_login(order, projection.seen):
+        projection.follow_secret(namespace, name)
+    return _Inputs(bao, client, decoded(fetched_secret).get("username", b""))
 
 
-async def _claim_schema(ctx: DatabaseContext, seen: Seen, bao: Session) -> Decision | None:
-    """Claims the schema on the server before a Database is created, because mariadb-operator would adopt any.
+# -- OpenBao -----------------------------------------------------------------------------------------------------------
 
-    An order with a Database and no role in its status may come from a backup that is older than the schema's owner.
+
+@asynccontextmanager
+async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncIterator[Session]:
+    if not is_issued(client):  # cert-manager has issued it while this step waited
+        client = decoded(await ctx.management.get(SECRET, ctx.plane.namespace, CLIENT))
+    async with (
+        naming_missing_store(ctx),
+        reissuing_untrusted_certificate(ctx),
+        ctx.openbao.session(ctx.bao, client, request_deadline(ctx.guard)) as session,
+    ):
+        yield session
+
+
+async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session) -> Decision | None:
+    """Creates the schema with the order's key as its comment. Returns a refusal if a foreign schema has the name.
+
+    This comes before the Database is created, because mariadb-operator would adopt any schema.
     """
-    order, place = ctx.order, ctx.plane.keystone_namespace
-    created = seen.of(manifests.database(order)) is not None
-    if ctx.guard is None or (created and not order.new):
+    order = ctx.order
+    has_database = seen.of(manifests.database(order)) is not None
+    # A new order with a Database has been restored, and the schema may have got another owner since the backup.
+    if ctx.guard is None or (has_database and not order.new):
         return None
-    claim = await claim_of(ctx, manifests.claim(order))
+
+    claim = await read_claim(ctx, manifests.claim(order))
     if claim is not None and claim.holder != order.ref.workflow_id:
-        return provision.taken(order)
-    unclaimed = order.uid if order.new and not created else ""
-    if not (key := claim.key if claim else unclaimed):
-        return None
+        return provision.name_taken(order)
+    if claim is not None:
+        key = claim.key
+    elif order.new and not has_database:
+        key = order.uid
+    else:
+        key = ""
+    if not key:
+        return None  # CobaltCore or an earlier release has made the schema, so the server cannot name its owner
+
     await ctx.guard.check()
+    namespace = ctx.plane.keystone_namespace
     try:
-        ours = await bao.run(order.asking_role_name, claiming(order.schema_name, key, place))
-        if created and not ours:
-            ours = await bao.run(order.asking_role_name, recreated(order.schema_name, place))
+        is_ours = await session.run(order.claiming_role_name, schema.claiming(order.schema_name, key, namespace))
+        if has_database and not is_ours:
+            # mariadb-operator may have created the schema for the restored Database, without the key.
+            is_ours = await session.run(order.claiming_role_name, schema.recreated(order.schema_name, namespace))
     except OpenBaoError as error:
         if not error.closed:
             raise
-        return provision.closed(str(error))
-    return provision.there_already(order, key) if order.new and not ours else None
+        return provision.not_onboarded(str(error))
+    if order.new and not is_ours:
+        return provision.foreign_schema(order, key)
+    return None
 
 
-async def _write_role(ctx: DatabaseContext, bao: Session, stored: Role | None) -> Decision | None:
+async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | None) -> Decision | None:
     """Writes the role if it differs, and reads it back. A read-only check returns that the write is due."""
     order = ctx.order
-    if stored is not None and same_role(stored, order.role):
+    if stored is not None and schema.same_role(stored, order.role):
         return None
     if ctx.guard is None:
-        return provision.role_due(order)
+        return _role_is_due(ctx)
     await ctx.guard.check()
     with with_status(roleName=order.role_name):  # the write may have succeeded although its response was lost
-        await bao.write_role(order.role_name, order.role)
-        if not same_role(await bao.read_role(order.role_name) or {}, order.role):
+        await session.write_role(order.role_name, order.role)
+        written = await session.read_role(order.role_name)
+        if written is None or not schema.same_role(written, order.role):
             text = f"OpenBao stores database role {order.role_name} otherwise than it was written"
             raise OpenBaoError(f"{text}: remove what changes it there", transient=False)
     _log.info("role written", extra={**ctx.log, "role": order.role_name, "repaired": stored is not None})
     return None
 
 
-async def _revoke_all(ctx: DatabaseContext, bao: Session, user: bytes) -> None:
+def _role_is_due(ctx: DatabaseContext) -> Decision:
+    """Ends a read-only check that cannot confirm the role, and has the order reconciled."""
+    ctx.note_skipped_write()
+    return provision.role_unwritten(ctx.order)
+
+
+async def _revoke_all(ctx: DatabaseContext, session: Session, user: bytes) -> None:
     """Revokes every credential of the order. The next one is fetched afterwards, because it would be revoked too."""
     if ctx.guard is None:
         return
     await ctx.guard.check()
-    await bao.revoke(ctx.order.role_name)
-    name = manifests.checking_role_name(ctx.inputs.ref, ctx.plane.namespace)
-    if user and await bao.run(name, checking(user, ctx.plane.keystone_namespace)):
+    await session.revoke(ctx.order.role_name)
+    if user and await has_grant(ctx, session, user):
         text = (
             f"the user {user.decode(errors='replace')} still has access, because OpenBao has no lease for it: ask the"
             " database's administrator to drop it"
@@ -212,30 +274,24 @@ async def _revoke_all(ctx: DatabaseContext, bao: Session, user: bytes) -> None:
     _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.order.role_name})
 
 
-async def _revoked(ctx: DatabaseContext, seen: Seen, bao: Session, user: bytes) -> str:
-    """The fingerprint of the delivered user if the server reports that it has no access, otherwise empty.
-
-    A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
-    """
+async def _has_lost_access(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> bool:
+    """True if the MariaDB reports that the delivered user has been dropped or has no grant."""
     order = ctx.inputs.order
-    if (
-        order.paused
-        or not user
-        or order.status.get("credentialsRefreshedAt") != provision.refresh_time(ctx.order, seen)
-    ):
-        return ""
-    name = manifests.checking_role_name(ctx.inputs.ref, ctx.plane.namespace)
+    if order.paused or not user:
+        return False
+    # A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
+    if order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
+        return False
     try:
-        granted = await bao.run(name, checking(user, ctx.plane.keystone_namespace), _CHECK_SECONDS)
+        return not await has_grant(ctx, session, user, _CHECK_SECONDS)
     except OpenBaoError as error:
         _log.info("the delivered user could not be checked: %s", error, extra=ctx.log)
-        return ""
-    return "" if granted else fingerprint(user)
+        return False
 
 
 def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:
-    """Logs the schema's owner for the plane's operator. The order's owner must not see it."""
+    """Logs the schema's owner for the platform team. The condition must not name it, because it is another tenant."""
     if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
-        taken = provision.taken_by(ctx.order, seen) or "the server"
-        more = {**ctx.log, "takenBy": taken, "schema": ctx.order.schema_name}
-        _log.info("the database an order names is taken on the shared MariaDB", extra=more)
+        owner = provision.taken_by(ctx.order, seen) or "the server"
+        details = {**ctx.log, "takenBy": owner, "schema": ctx.order.schema_name}
+        _log.info("the database an order names is taken on the shared MariaDB", extra=details)

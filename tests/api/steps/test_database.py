@@ -695,7 +695,7 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     before = await certificate()
     await fail()
     assert await certificate() == before, "a new one would not help"
-    monkeypatch.setattr(context, "_NEW", timedelta())
+    monkeypatch.setattr(context, "_YOUNGEST_REISSUED", timedelta())
     await fail()
     assert await certificate() == ""
 

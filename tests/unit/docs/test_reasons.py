@@ -120,6 +120,7 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
         "catalog.decide_condition": of_korc,
         "Reporting": of_korc,
         "NOT_PUBLISHED": {NOT_PUBLISHED},
+        "decide_secret": {backup.DELIVERY_REFUSED},
         "korc.classify_wait": {reason for _, reason in korc._CLASSES},
         "membership.refusal": set(constants(membership).values())
         - {membership.ROTATION_REFUSED, membership.NO_ROLE}

@@ -37,7 +37,7 @@ EXPECTED = {
     "KeystoneApplicationCredential": Requests(36, 22, 39),
     "KeystoneService": Requests(59, 24, 40),
     "KeystoneCatalogEntry": Requests(38, 7, 19),
-    "MariaDBDatabase": Requests(38, 13, 24),
+    "MariaDBDatabase": Requests(38, 13, 23),
     "RabbitMQVhost": Requests(38, 20, 29),
 }
 

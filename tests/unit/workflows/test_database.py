@@ -17,6 +17,7 @@ from workflows.delivery import database_engine
 from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema
+from workflows.mariadbdatabase.credential import decide_credential
 from workflows.mariadbdatabase.kind import KIND
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.reconcile import gates as shared
@@ -296,7 +297,7 @@ def test_a_name_that_no_label_carries_reads_as_an_invalid_one() -> None:
 
 
 def decided(scene: Scene) -> Decision:
-    return provision.decide_ground(scene.want, scene.seen)
+    return provision.decide_prerequisites(scene.want, scene.seen)
 
 
 @pytest.mark.row("M06")
@@ -418,7 +419,7 @@ def test_the_identity_is_not_looked_for_once_it_has_served() -> None:
 
 
 def credential(scene: Scene) -> Decision:
-    return provision.decide_credential(scene.want, scene.seen)
+    return decide_credential(scene.want, scene.seen)
 
 
 def test_schema_before_generator_and_each_waited_for_by_name() -> None:
@@ -563,15 +564,15 @@ def test_the_address_is_the_service_on_keystones_cluster_and_the_published_one_e
     at_keystone = delivery.address(ordered(order(cluster="edge-1"), placed))
     assert at_keystone == Address(host="mariadb.ks.svc", port=3306)
     for want, word in ((ordered(of=placed), "the management cluster"), (ordered(order(cluster="edge-2")), "edge-2")):
-        refused = delivery.address(want)
-        assert isinstance(refused, Decision)
+        assert delivery.address(want) is None
+        refused = delivery.no_address(want)
         assert (refused.verdict.reason, refused.verdict.requeue_after) == ("DatabaseNotPublished", 600)
         for each in (word, "publishedDatabaseEndpoint", ".svc:3306", "openstack/cp"):
             assert each in refused.verdict.message
     database = {"clusterRef": {"name": "mariadb"}}
     wrong = plane(infrastructure={"database": database, "publishedDatabaseEndpoint": "db"})
-    refused = delivery.address(ordered(order(cluster="edge-2"), wrong))
-    assert isinstance(refused, Decision)
+    assert delivery.address(ordered(order(cluster="edge-2"), wrong)) is None
+    refused = delivery.no_address(ordered(order(cluster="edge-2"), wrong))
     assert (refused.verdict.reason, refused.verdict.requeue_after) == ("DeliveryError", 600)
 
 
@@ -596,24 +597,17 @@ def test_the_address_is_where_the_server_accepts_writes(spec: Object, host: str,
 TO = Address(host="h", port=1)
 
 
-def parcel(want: DatabaseOrder, **more: Any) -> delivery.DeliveryState:
-    issued = {"username": "v-1", "password": "p1"}
-    meta = {"name": "c", "namespace": "openstack"}
-    wanted = {"host": "h", "port": "1", "database": "d", **issued}
-    live = Child.model_validate({"kind": SECRET, "metadata": manifests.delivered(want)["metadata"], "data": wanted})
-    base: dict[str, Any] = {
-        "credential": Child.model_validate({"kind": SECRET, "metadata": meta, "data": issued}),
-        "refreshed": "2026-01-01T00:00:00Z",
-        "live": live,
-        "ours": frozenset(wanted),
-        "wanted": wanted,
-    }
-    return delivery.DeliveryState(**(base | more))
+DATA = {"host": "h", "port": "1", "database": "d", "username": "v-1", "password": "p1"}
+DELIVERED = Child.model_validate({"kind": SECRET, "metadata": manifests.delivered(ordered())["metadata"], "data": DATA})
+
+
+def deliver(live: Child | None, ca: str | None = None) -> Decision:
+    data = DATA if ca is None else {**DATA, "ca.crt": ca}
+    return delivery.decide_delivery(ordered(), delivery.Content(TO, data, "2026-01-01T00:00:00Z"), live)
 
 
 def test_what_is_delivered_is_said_in_status() -> None:
-    want = ordered()
-    decision = delivery.decide_delivery(want, TO, parcel(want))
+    decision = deliver(DELIVERED)
     assert (decision.verdict.reason, decision.verdict.status, decision.writes) == ("Delivered", True, ())
     assert decision.fields == {
         "host": "h",
@@ -626,47 +620,47 @@ def test_what_is_delivered_is_said_in_status() -> None:
 
 @pytest.mark.row("M22")
 def test_what_differs_is_written_and_a_strangers_is_not() -> None:
-    want = ordered()
-    right = parcel(want)
-    assert right.live is not None
-    edited = right.live.model_copy(update={"data": {**right.live.data, "password": "other"}})
+    edited = DELIVERED.model_copy(update={"data": {**DATA, "password": "other"}})
     for live in (None, edited):
-        decision = delivery.decide_delivery(want, TO, parcel(want, live=live))
+        decision = deliver(live)
         assert (decision.verdict.reason, len(decision.writes)) == ("WaitingForCredentials", 1)
-    more = right.live.model_copy(update={"data": {**right.live.data, "theirs": "kept"}})
-    assert delivery.decide_delivery(want, TO, parcel(want, live=more)).verdict.status
+    more = DELIVERED.model_copy(update={"data": {**DATA, "theirs": "kept"}})
+    assert deliver(more).verdict.status
     theirs = Child.model_validate(
-        {"kind": SECRET, "metadata": {"name": "reports-db-credentials", "labels": right.live.metadata.labels}}
+        {"kind": SECRET, "metadata": {"name": "reports-db-credentials", "labels": DELIVERED.metadata.labels}}
     )
-    assert [each.act for each in delivery.decide_delivery(want, TO, parcel(want, live=theirs)).writes] == [Act.APPLY], (
+    assert [each.act for each in deliver(theirs).writes] == [Act.APPLY], (
         "a backup has no owner references, and the labels say whose it is"
     )
     another = theirs.metadata.model_copy(update={"owner_references": ({"uid": "x", "controller": True},)})
-    theirs = theirs.model_copy(update={"metadata": another})
-    decision = delivery.decide_delivery(want, TO, parcel(want, live=theirs))
+    decision = deliver(theirs.model_copy(update={"metadata": another}))
     assert (decision.verdict.reason, decision.verdict.requeue_after, decision.writes) == ("DeliveryRefused", 600, ())
+
+
+def test_a_secret_with_the_current_credential_is_not_called_stale() -> None:
+    edited = DELIVERED.model_copy(update={"data": {**DATA, "password": "other"}})
+    ownerless = DELIVERED.model_copy(
+        update={"metadata": DELIVERED.metadata.model_copy(update={"owner_references": ()})}
+    )
+    assert deliver(edited, "ca").verdict.message.endswith("does not hold the current credential yet.")
+    assert deliver(DELIVERED, "ca").verdict.message.endswith("holds the current credential, but has yet to get ca.crt.")
+    assert deliver(ownerless).verdict.message.endswith("but has yet to be brought up to date.")
 
 
 @pytest.mark.row("M21")
 def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
-    want = ordered()
-    missing = delivery.Ca(where="Secret openstack/ca")
-    decision = delivery.decide_delivery(want, TO, parcel(want, ca=missing))
+    decision = deliver(DELIVERED, ca="")
     assert (decision.verdict.reason, decision.writes) == ("WaitingForCABundle", ())
-    there = missing.model_copy(update={"value": "ca"})
-    right = parcel(want)
-    with_ca = parcel(want, ca=there, wanted={**right.wanted, "ca.crt": "ca"})
-    assert len(delivery.decide_delivery(want, TO, with_ca).writes) == 1
-    assert right.live is not None
-    held = right.live.model_copy(update={"data": {**right.live.data, "ca.crt": "ca"}})
+    assert len(deliver(DELIVERED, "ca").writes) == 1
+    held = DELIVERED.model_copy(update={"data": {**DATA, "ca.crt": "ca"}})
     applied = {"manager": FIELD_MANAGER, "operation": "Apply", "fieldsV1": {"f:data": {"f:ca.crt": {}}}}
     ours = held.model_copy(update={"metadata": held.metadata.model_copy(update={"managed_fields": (applied,)})})
-    decision = delivery.decide_delivery(want, TO, with_ca.model_copy(update={"live": ours}))
+    decision = deliver(ours, "ca")
     assert decision.fields["secretKeys"][-1] == "ca.crt"
     assert decision.verdict.requeue_after is None, "the watcher signals a renewal"
     # Switched off again: ours is removed, a foreign one stays.
-    assert len(delivery.decide_delivery(want, TO, parcel(want, live=ours)).writes) == 1
-    assert delivery.decide_delivery(want, TO, parcel(want, live=held)).verdict.status
+    assert len(deliver(ours).writes) == 1
+    assert deliver(held).verdict.status
 
 
 @pytest.mark.parametrize(
@@ -696,7 +690,7 @@ def test_a_skipped_delivery_looks_again_when_the_schema_does() -> None:
 def teardown(scene: Scene, policy: str = "") -> Removing:
     spec = MariaDBDatabaseSpec.model_validate({"controlPlaneRef": {"name": "cp"}, "deletionPolicy": policy})
     marks = manifests.marks(scene.want.ref, scene.want.uid)
-    return removal.decide_teardown(spec, marks, scene.want.plane, scene.seen)
+    return removal.decide_children(removal.CHILDREN, spec, marks, scene.want.plane, scene.seen, removal.Fate.UNKEYED)
 
 
 @pytest.mark.row("M23", "M24")

@@ -1,0 +1,137 @@
+"""Drops or keeps the schema of a deleted MariaDBDatabase, and releases or keeps its claim."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+
+from activities.clients.errors import OpenBaoError
+from activities.clients.kube.cluster import Cluster
+from activities.clients.openbao.sessions import Session
+from activities.kinds.mariadbdatabase.context import DatabaseContext, read_claim, read_client, request_deadline
+from activities.projection import claims
+from activities.projection.guard import WriteGuard
+from workflows.api.kinds import MARIADB
+from workflows.api.openbao import Bao
+from workflows.mariadbdatabase import manifests, removal, schema
+from workflows.mariadbdatabase.removal import Fate
+from workflows.reconcile.observed import Seen
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, kw_only=True)
+class LeavingSchema:
+    """The schema of a deleted order.
+
+    cluster, namespace, mariadb  locate the MariaDB that has it
+    claim_name                   the name of the Lease that claims it
+    key                          the comment that marks it as the order's own on the server; empty if it has none
+    had_database                 the order has had a Database, so mariadb-operator may have created the schema
+    """
+
+    cluster: Cluster
+    namespace: str
+    mariadb: str
+    claim_name: str
+    key: str
+    had_database: bool
+    fate: Fate
+
+
+async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> LeavingSchema | None:
+    """Locates the order's schema and decides on its fate. None if both the plane and the Database are gone."""
+    order = ctx.inputs.order
+    if ctx.inputs.plane is not None:
+        namespace = ctx.plane.keystone_namespace
+        mariadb = ctx.order.mariadb
+        claim_name = manifests.claim(ctx.order)
+        had_database = bool(order.status.get("databaseName") or seen.of(manifests.database(ctx.order)))
+    elif databases := removal.own_databases(ctx.marks, seen):
+        # Without the plane, only the Database still names the MariaDB.
+        namespace = databases[0].metadata.namespace
+        mariadb = (databases[0].spec.get("mariaDbRef") or {}).get("name", "")
+        claim_name = manifests.claim_of(order.plane_key, "", namespace, mariadb, ctx.schema_name)
+        had_database = True
+    else:
+        return None
+
+    claim = await read_claim(ctx, claim_name)
+    return LeavingSchema(
+        cluster=cluster,
+        namespace=namespace,
+        mariadb=mariadb,
+        claim_name=claim_name,
+        key=claim.key if claim else "",
+        had_database=had_database,
+        fate=removal.decide_fate(ctx.inputs.ref, order, claim),
+    )
+
+
+async def drop_schema(
+    ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, leaving: LeavingSchema, seconds: float
+) -> Fate:
+    """Drops the schema if the server confirms that it is the order's own. Returns `KEPT` or `RELEASED`.
+
+    bao  None if the order's users could not be revoked
+    """
+    server = await leaving.cluster.get(MARIADB, leaving.namespace, leaving.mariadb)
+    if server is None or server["metadata"].get("deletionTimestamp"):
+        return Fate.RELEASED  # the schema goes with its server
+    if bao is None:
+        _log.warning("a schema is kept because its owner cannot be checked without OpenBao", extra=_details(ctx))
+        return Fate.KEPT
+    client = await read_client(ctx)
+    async with ctx.openbao.session(bao, client, request_deadline(guard, seconds)) as session:
+        await guard.check()
+        return await _drop(ctx, session, leaving)
+
+
+async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) -> Fate:
+    name = ctx.schema_name
+    role_name = manifests.claiming_role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
+    with_data = leaving.fate is Fate.DROP
+    try:
+        dropped = await session.run(
+            role_name, schema.dropping(name, leaving.key, leaving.namespace, with_data=with_data)
+        )
+    except OpenBaoError as error:
+        if not error.closed or ctx.inputs.order.status.get("roleName"):
+            raise
+        # OpenBao allows no roles of orders on this MariaDB, so it has refused to create the schema too.
+        _log.info("no schema was ever claimed: %s", error, extra=_details(ctx))
+        return Fate.KEPT
+
+    if not dropped and not with_data:
+        is_ours = await session.run(role_name, schema.owning(name, leaving.key, leaving.namespace))
+        if is_ours:
+            return Fate.KEPT  # it was not dropped because it has tables
+    if not dropped and with_data and leaving.had_database:
+        # After a drop by hand, mariadb-operator creates the schema again, without the key.
+        dropped = await session.run(role_name, schema.clearing(name, leaving.namespace))
+    text = "schema dropped" if dropped else "a schema is left alone because it is not the order's"
+    _log.info(text, extra=_details(ctx))
+    return Fate.RELEASED
+
+
+async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: Fate) -> None:
+    """Keeps the claim of a retained schema, so that a re-created order gets the schema back. Deletes all others.
+
+    Claims are deleted by the order's labels, so the claim that stays loses them first.
+    """
+    await guard.check()
+    namespace = ctx.inputs.order.plane_namespace
+    order_id = ctx.inputs.ref.workflow_id
+    labels = ctx.marks.labels
+    if fate is Fate.KEPT:
+        # An order that was taken over from CobaltCore has no claim yet.
+        if await claims.claim(ctx.management, namespace, claim_name, order_id, labels) == order_id:
+            await claims.relabel(ctx.management, namespace, claim_name, dict.fromkeys(labels))
+    elif await claims.holder_of(ctx.management, namespace, claim_name) == order_id:
+        # The claim has no labels if an earlier order of this name has retained the schema.
+        await claims.relabel(ctx.management, namespace, claim_name, labels)
+    await claims.drop(ctx.management, namespace, labels)
+
+
+def _details(ctx: DatabaseContext) -> dict[str, str]:
+    return {**ctx.log, "schema": ctx.schema_name}

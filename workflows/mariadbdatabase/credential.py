@@ -1,0 +1,207 @@
+"""Decides on the Database and on the credential of a MariaDBDatabase whose role exists in OpenBao.
+
+A generator (VaultDynamicSecret) names the role, and an ExternalSecret fetches a credential through it every day. Any
+change of the ExternalSecret's annotations causes one more fetch, so requests for a new credential are recorded there.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
+from workflows.api.meta import is_true
+from workflows.api.openbao import ONBOARDING, creds_path
+from workflows.api.orders.mariadbdatabase import REFRESH
+from workflows.children.state import ChildState, Phase, decide_declared, ready_detail
+from workflows.mariadbdatabase import manifests, reasons
+from workflows.mariadbdatabase.delivery import LOGIN_KEYS
+from workflows.mariadbdatabase.manifests import REPLACES, REVOKED, REVOKED_UP_TO, Body, DatabaseOrder
+from workflows.reconcile.decision import Decision, Write, annotate, patch
+from workflows.reconcile.observed import Seen, mention
+from workflows.reconcile.times import parsed
+from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+
+OVERDUE_SECONDS = 26 * 3600.0
+"""The age of a credential at which its daily refresh counts as failed.
+
+The order is reconciled at that time, because External Secrets keeps its last condition between refreshes and reports
+nothing while it is down.
+"""
+
+
+def decide_credential(order: DatabaseOrder, seen: Seen, dropped_user: str = "") -> Decision:
+    """Returns `DatabaseReady`, the status and the next writes.
+
+    dropped_user  the fingerprint of a user that the MariaDB has reported to be without access
+    """
+    requests = _record_requests(order, seen)
+    fields = {"roleName": order.role_name}
+    if revoked_up_to := _recorded(order, seen, REVOKED_UP_TO):
+        fields["credentialsRevokedUpTo"] = revoked_up_to
+
+    obstacle = (
+        _check_children(order, seen)
+        or _check_login(order, seen)
+        or _check_age(order, seen)
+        or _check_access(order, seen, dropped_user)
+    )
+    if obstacle is not None:
+        return replace(obstacle, fields=fields, writes=obstacle.writes or requests)
+
+    message = f"Schema {order.schema_name!r} exists, and role {order.role_name} issues credentials for it."
+    verdict = Verdict(
+        type=reasons.DATABASE_READY,
+        status=True,
+        reason=reasons.PROVISIONED,
+        message=message,
+        until=_overdue_at(order, seen),
+    )
+    return Decision(verdict=verdict, writes=requests, fields={**fields, "databaseName": order.schema_name})
+
+
+def new_requests(order: DatabaseOrder, seen: Seen) -> dict[str, str]:
+    """Returns the annotations for the requests of a new credential that the ExternalSecret has not recorded yet.
+
+    `REVOKED_UP_TO` among them may be written only after the revocation.
+    """
+    recorded = _annotations(order, seen)
+    if recorded is None:
+        return {}
+    requests = {REFRESH: order.refresh, REPLACES: order.replaces, REVOKED_UP_TO: order.revokes}
+    return {key: value for key, value in requests.items() if value and value != recorded.get(key)}
+
+
+def must_revoke(order: DatabaseOrder, seen: Seen) -> bool:
+    """True until the ExternalSecret records the requested revocation. A second one would end the new credential."""
+    return bool(order.revokes) and order.revokes != _recorded(order, seen, REVOKED_UP_TO)
+
+
+def has_fetched(order: DatabaseOrder, seen: Seen) -> bool:
+    """True if the ExternalSecret reports that its last fetch has succeeded."""
+    external_secret = seen.of(manifests.external_secret(order))
+    return external_secret is not None and is_true(external_secret.status.conditions, "Ready")
+
+
+def refresh_time(order: DatabaseOrder, seen: Seen) -> str:
+    """Returns the time of the last fetch, or an empty string before the first."""
+    external_secret = seen.of(manifests.external_secret(order))
+    return external_secret.status.refresh_time if external_secret else ""
+
+
+def has_login(order: DatabaseOrder, seen: Seen) -> bool:
+    """True if the Secret that External Secrets writes has a user name and a password."""
+    secret = seen.of(manifests.credentials(order))
+    return secret is not None and all(secret.data.get(key) for key in LOGIN_KEYS)
+
+
+def refuse(reason: str, message: str) -> Decision:
+    """Sets `DatabaseReady` to False for a cause that only an outside change resolves, so it is polled rarely."""
+    return Decision(verdict=not_ready(reasons.DATABASE_READY, reason, message, REFRESH_SECONDS))
+
+
+def wait(reason: str, message: str) -> Decision:
+    """Sets `DatabaseReady` to False for a cause that is expected to pass by itself."""
+    return Decision(verdict=not_ready(reasons.DATABASE_READY, reason, message, WAIT_SECONDS))
+
+
+def _check_children(order: DatabaseOrder, seen: Seen) -> Decision | None:
+    """Creates Database, generator and ExternalSecret in this order. Each waits until the one before is Ready."""
+    marks = manifests.marks(order.ref, order.uid)
+    live_database = seen.of(manifests.database(order))
+    for body, reason in (
+        (manifests.database(order, live_database), reasons.WAITING_FOR_DATABASE),
+        (manifests.generator(order), reasons.WAITING_FOR_CREDENTIALS),
+        (manifests.external_secret(order), reasons.WAITING_FOR_CREDENTIALS),
+    ):
+        state = decide_declared(body, marks, seen)
+        if not state.ready or state.child is None:
+            return _not_as_declared(body, reason, state)
+        if body["kind"] == VAULT_DYNAMIC_SECRET:
+            continue  # a generator has no controller that would report on it
+        if not is_true(state.child.status.conditions, "Ready"):
+            # A credential that is about to expire matters more than the controller's message.
+            return _check_age(order, seen) or _not_reported_ready(order, body, reason, state)
+    return None
+
+
+def _not_as_declared(body: Body, reason: str, state: ChildState) -> Decision:
+    if state.phase is Phase.REFUSED and body["kind"] == DATABASE:
+        return refuse(reasons.COLLISION, state.message)
+    return replace(wait(reason, state.message), writes=state.writes, linger=state.phase is Phase.WAITING)
+
+
+def _not_reported_ready(order: DatabaseOrder, body: Body, reason: str, state: ChildState) -> Decision:
+    message = f"{mention(body)} is not Ready{ready_detail(state.child)}"
+    if body["kind"] == EXTERNAL_SECRET:
+        meta = body["metadata"]
+        message = (
+            f"No credential from {creds_path(order.role_name)} yet: {message}. Its events have the cause (kubectl -n"
+            f" {meta['namespace']} describe externalsecret {meta['name']}); a database that was onboarded before there"
+            f" were orders needs {ONBOARDING} once more"
+        )
+    return replace(wait(reason, f"{message}."), linger=True)
+
+
+def _check_login(order: DatabaseOrder, seen: Seen) -> Decision | None:
+    if has_login(order, seen):
+        return None
+    secret = manifests.credentials(order)
+    fault = "has no user name and password" if seen.of(secret) else "is yet to be written"
+    message = f"{mention(secret)} {fault} (from {creds_path(order.role_name)})."
+    return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
+
+
+def _check_age(order: DatabaseOrder, seen: Seen) -> Decision | None:
+    overdue_at = _overdue_at(order, seen)
+    if overdue_at is None or seen.now < overdue_at:
+        return None
+    message = (
+        f"{mention(manifests.external_secret(order))} was last refreshed at {refresh_time(order, seen)}, and the"
+        " credential that it fetched then ends after two days: see whether External Secrets runs, and read the events"
+        " of the ExternalSecret."
+    )
+    return wait(reasons.REFRESH_OVERDUE, message)
+
+
+def _check_access(order: DatabaseOrder, seen: Seen, dropped_user: str) -> Decision | None:
+    """Waits for another user if the fetched one has lost its access, and requests that fetch once."""
+    secret = seen.of(manifests.credentials(order))
+    assert secret is not None, "`_check_login` has passed"
+    user = secret.data["username"]
+    body = manifests.external_secret(order)
+    message = f"The delivered user was revoked or dropped on the MariaDB. {mention(body)} has yet to fetch a new one."
+    if user == _recorded(order, seen, REVOKED):
+        return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
+    if user == dropped_user:
+        request = annotate(body, REVOKED, user)
+        return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), writes=(request,), linger=True)
+    return None
+
+
+def _record_requests(order: DatabaseOrder, seen: Seen) -> tuple[Write, ...]:
+    """Returns the patch of the ExternalSecret that passes the order's requests on to External Secrets."""
+    annotations = new_requests(order, seen)
+    if not annotations:
+        return ()
+    secret = seen.of(manifests.credentials(order))
+    if REVOKED_UP_TO in annotations and secret is not None and secret.data.get("username"):
+        annotations[REVOKED] = secret.data["username"]  # the order is not Ready until another user is fetched
+    return (patch(manifests.external_secret(order), {"metadata": {"annotations": annotations}}),)
+
+
+def _annotations(order: DatabaseOrder, seen: Seen) -> dict[str, str] | None:
+    """Returns the annotations of the order's ExternalSecret. None if that is missing or foreign."""
+    external_secret = seen.of(manifests.external_secret(order))
+    if external_secret is None or not manifests.marks(order.ref, order.uid).own(external_secret.metadata):
+        return None
+    return external_secret.metadata.annotations
+
+
+def _recorded(order: DatabaseOrder, seen: Seen, annotation: str) -> str | None:
+    return (_annotations(order, seen) or {}).get(annotation)
+
+
+def _overdue_at(order: DatabaseOrder, seen: Seen) -> datetime | None:
+    refreshed_at = parsed(refresh_time(order, seen))
+    return refreshed_at + timedelta(seconds=OVERDUE_SECONDS) if refreshed_at else None
