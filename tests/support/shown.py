@@ -6,7 +6,7 @@ masked on both sides. Any run of blanks and line breaks matches any other, so a 
 
 To get output for pasting, point your shell at a stack and run
 
-    .venv/bin/python -m tests.support.shown docs/how-to/rotate.md [--write]
+    COLUMNS=100 .venv/bin/python -m tests.support.shown docs/how-to/rotate.md [--write]
 
 That runs the page's commands with your environment and prints the output of each block. With `--write`, it also
 replaces the page's `text` blocks that differ.
@@ -27,6 +27,14 @@ from tests.support.pages import Block, steps
 
 _END_OF_BLOCK = "--- end of the block ---"
 _ANY_LINES = "..."
+_NOTES = (
+    # A command prints this only if it takes longer than three seconds.
+    r"waiting up to \d+ s for ",
+    # `wait` reports each obstacle that it happens to see.
+    r"waiting( for \S+)?: ",
+    # No tenant gets this. `explain` prints it in the tests, because they name a closed port as Temporal's address.
+    r"the steps are not shown: Temporal at \S+ does not answer",
+)
 _MASKS = (
     (r"\b[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}\b", "<id>"),
     (r"\b\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d| UTC)?)?", "<time>"),
@@ -34,6 +42,8 @@ _MASKS = (
     (r"(?<=[\w\]]):\d{4,5}\b", ":<port>"),
     (r"(?<![\w.-])(\d+(\.\d+)?(ms|[smhd]))+(?![\w-])", "<age>"),
     (r"(?<![\w.-])\d+(\.\d+)? (ms|s|min|h|seconds?|minutes?)\b", "<age>"),
+    # Only kubectl 1.34 and newer names the namespace of a deleted object.
+    (r'" deleted from \S+ namespace', '" deleted'),
     # A table's border is as wide as its values, which may be masked.
     (r"-{4,}", "----"),
 )
@@ -74,7 +84,9 @@ def script(blocks: Sequence[Block]) -> str:
 
 
 def split(printed: str) -> list[str]:
-    """Returns the output of each block of a `script` that has ended."""
+    """Returns the output of each block of a `script` that has ended, without the lines in `_NOTES`."""
+    for note in _NOTES:
+        printed = re.sub(rf"^{note}.*\n", "", printed, flags=re.M)
     return printed.split(f"{_END_OF_BLOCK}\n")[:-1]
 
 

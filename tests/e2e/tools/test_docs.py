@@ -41,6 +41,8 @@ FOR_TENANTS = {
 }
 FOR_SERVICES = {KINDS / "keystoneservice.md", KINDS / "credentialrotation.md"}
 """The pages whose reader also has the role `c5c3-orders-services-edit`."""
+TENANTS_TERMINAL = {"OS_CLIENT_CONFIG_FILE": "", "COLUMNS": "100"}
+"""A tenant has no administrator's clouds.yaml. The pages show the output for 100 columns."""
 RUN_BY_OTHER_TESTS = {TUTORIAL, *ORDER_KINDS, HOW_TO / "take-access-away.md"}
 PAGES = [page for page in pages() if steps(page) and page not in RUN_BY_OTHER_TESTS]
 DEMONSTRATION = (
@@ -61,13 +63,13 @@ async def shell(real_stack: Stage, tmp_path_factory: pytest.TempPathFactory) -> 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
 async def tenant(real_stack: Stage, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Shell]:
     async with editor(real_stack, "team-a", "team-b", "team-ext") as login:
-        yield Shell(real_stack, tmp_path_factory.mktemp("tenant"), OS_CLIENT_CONFIG_FILE="", **login)
+        yield Shell(real_stack, tmp_path_factory.mktemp("tenant"), **TENANTS_TERMINAL, **login)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
 async def service_owner(real_stack: Stage, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Shell]:
     async with editor(real_stack, "team-b", services=True) as login:
-        yield Shell(real_stack, tmp_path_factory.mktemp("owner"), OS_CLIENT_CONFIG_FILE="", **login)
+        yield Shell(real_stack, tmp_path_factory.mktemp("owner"), **TENANTS_TERMINAL, **login)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")

@@ -71,6 +71,7 @@ not an output
         ("Ready after 0.4 s", "Ready after 12 s"),
         ("https://127.0.0.1:5000/v3", "https://127.0.0.1:41873/v3"),
         ("+------+\n| a |", "+-----------+\n| a      |"),
+        ('secret "a" deleted from team-a namespace', 'secret "a" deleted'),
         ("a long\n  message", "a long message\n\n"),
         ("first\n...\nlast", "first\nsecond\nthird\nlast"),
         ("first\n...\nlast", "first\nlast"),
@@ -102,6 +103,16 @@ def test_output_matches_despite_ids_times_ages_ports_and_layout(on_page: str, pr
 )
 def test_other_words_numbers_and_lines_do_not_match(on_page: str, printed: str) -> None:
     assert not shown.matches(on_page, printed)
+
+
+@pytest.mark.parametrize(
+    "note", ["waiting up to 60 s for the new credential", "waiting: no status yet", "waiting for Kind:a/b: no status"]
+)
+def test_the_note_of_a_slow_command_is_no_part_of_its_output(tmp_path: Path, note: str) -> None:
+    page = tmp_path / "page.md"
+    page.write_text(f"```sh\necho '{note}'; printf delivered\n```\n")
+    printed = subprocess.check_output(["bash", "-ec", shown.script(steps(page))], text=True)
+    assert shown.split(printed) == ["delivered"]
 
 
 def test_pasting_replaces_only_the_text_blocks_that_follow_commands(tmp_path: Path) -> None:
