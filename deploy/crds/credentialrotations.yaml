@@ -41,38 +41,42 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired state.
+              description: What to rotate.
               type: object
               required: [target]
               properties:
                 target:
-                  description: The plane's admin application credential, or the credential that a KeystoneService delivers.
+                  description: >-
+                    Use serviceAccountPassword for the credential of a KeystoneService, whether that is a password or an
+                    application credential. adminApplicationCredential works only with CobaltCore's operator.
                   type: string
                   enum: [adminApplicationCredential, serviceAccountPassword]
                 keystoneService:
-                  description: The KeystoneService in this namespace, for the target serviceAccountPassword.
+                  description: >-
+                    The name of the KeystoneService in this namespace. Required for the target serviceAccountPassword.
                   type: string
                   minLength: 1
                   maxLength: 253
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 bootstrap:
-                  description: Only waits until the credential exists. It takes precedence over reMint.
+                  description: >-
+                    If true, nothing is replaced, and the object is Ready when the credential exists. Overrides reMint.
                   type: boolean
                 reMint:
-                  description: Replaces the credential, once for each generation of the spec.
+                  description: If true, the credential is replaced once, and once more after each edit of the spec.
                   type: boolean
                 intervalDays:
-                  description: Accepted, and without effect.
+                  description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
                   type: integer
                   format: int32
                   minimum: 1
                 preRotationDays:
-                  description: Accepted, and without effect.
+                  description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
                   type: integer
                   format: int32
                   minimum: 0
                 gracePeriodDays:
-                  description: Accepted, and without effect.
+                  description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
                   type: integer
                   format: int32
                   minimum: 0
@@ -88,8 +92,7 @@ spec:
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: >-
-                    The conditions, one entry per type. Ready is the only one.
+                  description: Ready is the only condition. It is True when the rotation is finished.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -131,19 +134,19 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 lastTriggeredGeneration:
-                  description: The metadata.generation whose reMint has been used.
+                  description: The last metadata.generation for which a rotation was carried out.
                   type: integer
                   format: int64
                 replaces:
-                  description: While a rotation is under way, the generation or the uid of the credential that it replaces.
+                  description: During a rotation, the generation or uid of the credential that is being replaced.
                   type: string
                   maxLength: 64
                 targetState:
                   description: >-
-                    While an account's application credential is being replaced, the generations of its password and of
-                    its last failed credential at the request. The request is not repeated once either has changed.
+                    Used by the operator during the rotation of an application credential, so that it does not repeat its
+                    request.
                   type: string
                   maxLength: 64

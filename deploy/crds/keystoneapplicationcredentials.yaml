@@ -52,15 +52,15 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired state.
+              description: What you order.
               type: object
               required: [controlPlaneRef, userRef, projectRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane that the credential is made in; both orders that are named here must name
-                    the same one. It need not exist yet: an order that names an absent one waits and reports it.
-                    Neither half can change after creation; delete and re-create the order to move it.
+                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
+                    yet, the order waits. Cannot change after creation. The orders in userRef and projectRef must name the
+                    same ControlPlane.
                   type: object
                   required: [name]
                   properties:
@@ -70,7 +70,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     namespace:
-                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      description: The ControlPlane's namespace. Defaults to the order's namespace.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -85,9 +85,7 @@ spec:
                         (!has(self.__namespace__) || self.__namespace__ == oldSelf.__namespace__)
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneApplicationCredential to move it to another ControlPlane
                 userRef:
-                  description: >-
-                    The KeystoneUser order in the same namespace, on the same cluster, that the credential is
-                    made for. Cannot change after creation.
+                  description: The KeystoneUser in this namespace that owns the credential. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -101,8 +99,7 @@ spec:
                       message: userRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another user
                 projectRef:
                   description: >-
-                    The KeystoneProject order in the same namespace, on the same cluster, that the credential
-                    is scoped to. Cannot change after creation.
+                    The KeystoneProject in this namespace to which the credential is scoped. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -116,9 +113,8 @@ spec:
                       message: projectRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another project
                 credentialGeneration:
                   description: >-
-                    The lowest generation that the delivered credential may have. The schedule raises the live
-                    generation by itself; setting this above status.credentialGeneration rotates at once. Lowering
-                    or removing it leaves the live generation as it is. At most 1000000000.
+                    Set this above status.credentialGeneration to replace the credential now. Scheduled rotations raise only
+                    the number in the status. Lowering or removing the field has no effect. At most 1000000000.
                   type: integer
                   format: int64
                   minimum: 1
@@ -129,7 +125,9 @@ spec:
                       optionalOldSelf: true
                       message: credentialGeneration is at most 1000000000
                 rotation:
-                  description: When the credential is replaced. Durations are written as in Go, 720h or 1h30m.
+                  description: >-
+                    The schedule on which the credential is replaced. Write durations in hours, minutes and seconds, such as
+                    720h or 1h30m.
                   type: object
                   default: {}
                   properties:
@@ -177,20 +175,20 @@ spec:
                         duration(self.gracePeriod) < duration(self.interval)
                       message: rotation.gracePeriod must be shorter than rotation.interval; it is 24h by default, so for 24h or less set gracePeriod too
                 secret:
-                  description: >-
-                    What the delivered Secret holds beyond its usual keys. A change causes no rotation.
-                    CobaltCore does not have this block.
+                  description: Options for the delivered Secret. Changing them does not replace the credential.
                   type: object
                   properties:
                     cloudName:
-                      description: Name of the entry in clouds.yaml. Without it, the ControlPlane's cloudName, which is admin by default.
+                      description: >-
+                        The name of the cloud in clouds.yaml. Defaults to the ControlPlane's cloudName, which is admin unless
+                        the platform team has changed it.
                       type: string
                       minLength: 1
                       maxLength: 255
                     formats:
                       description: >-
-                        Further keys. Env adds the OS_* variables for envFrom. CloudConf adds cloud.conf for
-                        cloud-provider-openstack and its CSI drivers.
+                        Additional keys for the Secret. Env adds the OS_* variables, for envFrom. CloudConf adds cloud.conf,
+                        for cloud-provider-openstack and its CSI drivers.
                       type: array
                       x-kubernetes-list-type: set
                       items:
@@ -199,8 +197,9 @@ spec:
                         enum: [Env, CloudConf]
                     caFile:
                       description: >-
-                        The absolute path at which consumers mount the key cacert. If Keystone has its own CA, clouds.yaml,
-                        OS_CACERT and cloud.conf name this path. Without it, only cloud.conf names one: /etc/config/cacert.
+                        The absolute path at which your pods mount the key cacert. If Keystone has a private CA, this path is
+                        written into clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf has /etc/config/cacert, and
+                        the other two have no path.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$
@@ -212,8 +211,7 @@ spec:
               properties:
                 conditions:
                   description: >-
-                    The conditions, one entry per type. CredentialReady and DeliveryReady say how
-                    far each is; Ready sums up.
+                    CredentialReady reports on the credential, and DeliveryReady on the Secret. Ready is True when both are.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -255,22 +253,22 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 credentialID:
-                  description: Keystone's id of the live credential, which is delivered or about to be.
+                  description: The current credential's id in Keystone.
                   type: string
                   maxLength: 1024
                 credentialGeneration:
-                  description: Generation of the live credential, which is delivered or about to be.
+                  description: The number of the current credential. It starts at 1 and rises with each rotation.
                   type: integer
                   format: int64
                 credentialExpiresAt:
-                  description: When that credential expires in Keystone. Absent for one made with the schedule off.
+                  description: When the current credential expires in Keystone. Absent if it was created without a schedule.
                   type: string
                   format: date-time
                 lastRotation:
-                  description: When that credential became the live one.
+                  description: When the current credential came into use.
                   type: string
                   format: date-time
                 nextRotation:
@@ -286,11 +284,13 @@ spec:
                   type: integer
                   format: int64
                 previousCredentialDeleteAt:
-                  description: When the grace period ends. The replaced credential is kept longer while the delivered Secret holds it.
+                  description: >-
+                    When the grace period ends and the replaced credential is deleted. It is kept longer if the Secret still
+                    contains it.
                   type: string
                   format: date-time
                 revokedGeneration:
-                  description: Set by rotate --now, once all generations up to this one have ended.
+                  description: All credentials up to this generation have been revoked by c5c3-orders rotate --now.
                   type: integer
                   format: int64
                 secretName:

@@ -44,14 +44,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired state.
+              description: What you order.
               type: object
               required: [controlPlaneRef, serviceType]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane that serves the order. It need not exist yet: an order that names an absent one waits and reports it.
-                    Neither half can change after creation; delete and re-create the order to move it.
+                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
+                    yet, the order waits. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -61,7 +61,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     namespace:
-                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      description: The ControlPlane's namespace. Defaults to the order's namespace.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -77,8 +77,8 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneCatalogEntry to move it to another ControlPlane
                 serviceType:
                   description: >-
-                    Type of the service, dns for example. Cannot change. The catalog must have no service of this type or of an
-                    alias, and the types of the plane's own services are reserved.
+                    The type of the service, such as dns. The catalog must not have another service of this type. Cannot
+                    change after creation.
                   type: string
                   minLength: 1
                   maxLength: 63
@@ -90,14 +90,13 @@ spec:
                       message: serviceType is immutable; delete and re-create the KeystoneCatalogEntry to register a different service type
                 serviceName:
                   description: >-
-                    Name of the service in the catalog. Without it, metadata.name; the stored object keeps the field
-                    empty. The name that results cannot change.
+                    The name of the service in the catalog. Defaults to metadata.name. Cannot change after creation.
                   type: string
                   minLength: 1
                   maxLength: 255
                   pattern: ^[^,]+$
                 endpoints:
-                  description: The service's addresses, one per interface. An entry without any is complete, too.
+                  description: The service's URLs, at most one for each interface. The list may be empty.
                   type: array
                   maxItems: 3
                   x-kubernetes-list-type: map
@@ -108,13 +107,13 @@ spec:
                     required: [interface, url]
                     properties:
                       interface:
-                        description: Who the address is for.
+                        description: The interface under which the catalog lists the URL.
                         type: string
                         enum: [public, internal, admin]
                       url:
                         description: >-
-                          The address, https://image.example.com/v2 for example. Keystone expands the placeholder
-                          $(project_id)s in it, and does not support escapes such as %20.
+                          The URL, such as https://image.example.com/v2. It may contain $(project_id)s, which Keystone
+                          replaces with the project of the token. Escapes such as %20 are not allowed.
                         type: string
                         maxLength: 225 # Keystone's own limit
                         pattern: ^https?://[^\s/]+
@@ -122,13 +121,14 @@ spec:
                           - rule: isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != ''
                             message: url must be an absolute http or https URL with a host; write a placeholder as $(project_id)s, not %(project_id)s
                           # Keystone uses the URL as a Python format string, so it refuses or garbles an escape such as %20. A stored URL stays valid.
+                          # Keystone accepts $(compute_host)s too, but has no value for it, and leaves such an endpoint out of every catalog.
                           - rule: >-
                               (oldSelf.hasValue() && oldSelf.value() == self) || self.replace('$(', '%(').matches(
-                              '^([^%]|%%|%[(](project_id|tenant_id|user_id|compute_host|public_endpoint)[)]s)*$')
+                              '^([^%]|%%|%[(](project_id|tenant_id|user_id|public_endpoint)[)]s)*$')
                             optionalOldSelf: true
                             message: >-
                               url has a percent sign or a placeholder that Keystone cannot expand; remove escapes such as %20, and use only
-                              $(project_id)s, $(tenant_id)s, $(user_id)s, $(compute_host)s or $(public_endpoint)s
+                              $(project_id)s, $(tenant_id)s, $(user_id)s or $(public_endpoint)s
             status:
               description: The observed state. Written by the operator alone.
               type: object
@@ -136,8 +136,7 @@ spec:
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: >-
-                    The conditions, one entry per type. CatalogReady has the cause; Ready sums up.
+                  description: CatalogReady reports on the service with its endpoints. Ready is True when that condition is.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -179,14 +178,14 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 serviceID:
                   description: The service's id in Keystone, once it exists.
                   type: string
                   maxLength: 1024
                 endpoints:
-                  description: One row per declared endpoint.
+                  description: One entry for each endpoint of the spec.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [interface]
@@ -196,7 +195,7 @@ spec:
                     required: [interface]
                     properties:
                       interface:
-                        description: Which of the declared endpoints it is.
+                        description: The endpoint's interface.
                         type: string
                         enum: [public, internal, admin]
                       id:

@@ -46,15 +46,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired state.
+              description: What you order.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane that the project is created in. It need not exist yet: an order that
-                    names an absent one waits and reports it. Neither half can change after creation; delete and
-                    re-create the order to move it.
+                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
+                    yet, the order waits. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -64,7 +63,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     namespace:
-                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      description: The ControlPlane's namespace. Defaults to the order's namespace.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -80,11 +79,8 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneProject to move it to another ControlPlane
                 projectName:
                   description: >-
-                    Name of the project in Keystone. Without it, metadata.name; the stored object keeps the
-                    field empty. The name that results cannot change: delete and re-create the order to rename
-                    the project. The ControlPlane's admin project and the service-* projects of the built-in
-                    services are reserved. K-ORC itself takes at most 64 characters; a longer name is admitted
-                    here and refused when the project is written.
+                    The project's name in Keystone. Defaults to metadata.name. Cannot change after creation. Use at most 64
+                    characters: a longer name is accepted here, but the project cannot be created.
                   type: string
                   minLength: 1
                   maxLength: 255
@@ -96,9 +92,7 @@ spec:
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: >-
-                    The conditions, one entry per type. ProjectReady reports on the project;
-                    Ready sums up.
+                  description: ProjectReady reports on the project. Ready is True when that condition is.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -140,7 +134,7 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 projectID:
                   description: The project's id in Keystone, once it exists.
@@ -151,9 +145,7 @@ spec:
                   type: string
                   maxLength: 255
                 domainName:
-                  description: >-
-                    The ControlPlane's admin domain, which holds the project, once it exists. A consumer sets
-                    it as OS_PROJECT_DOMAIN_NAME.
+                  description: The project's domain, once the project exists. Clients need it as OS_PROJECT_DOMAIN_NAME.
                   type: string
                   maxLength: 255
           x-kubernetes-validations:

@@ -53,7 +53,7 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired state.
+              description: What you order.
               type: object
               required: [controlPlaneRef, projectRef, role]
               x-kubernetes-validations:
@@ -65,9 +65,9 @@ spec:
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane that the role is assigned in; the orders that are named here must name
-                    the same one. It need not exist yet: an order that names an absent one waits and reports it.
-                    Neither half can change after creation; delete and re-create the order to move it.
+                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
+                    yet, the order waits. Cannot change after creation. The orders in userRef and projectRef must name the
+                    same ControlPlane.
                   type: object
                   required: [name]
                   properties:
@@ -77,7 +77,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     namespace:
-                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      description: The ControlPlane's namespace. Defaults to the order's namespace.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -93,8 +93,8 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneRoleAssignment to move it to another ControlPlane
                 userRef:
                   description: >-
-                    The KeystoneUser order in the same namespace, on the same cluster, that gets the role.
-                    Either this or group is required. Cannot change after creation.
+                    The KeystoneUser in this namespace that gets the role. Set either userRef or group. Cannot change after
+                    creation.
                   type: object
                   required: [name]
                   properties:
@@ -108,20 +108,19 @@ spec:
                       message: userRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another user
                 group:
                   description: >-
-                    The group in Keystone whose members get the role, spelled as in allowedGroups of the namespace's
-                    entry in spec.namespaceAssignments. The order waits until the group exists, and never creates,
-                    changes or deletes it. Either this or userRef is required. Cannot change after creation.
+                    An existing Keystone group whose members get the role. The ControlPlane must list it, in the same
+                    spelling, in allowedGroups for this namespace. Set either userRef or group. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The group's name. K-ORC takes at most 64 characters.
+                      description: The group's name.
                       type: string
                       minLength: 1
                       maxLength: 64
                       pattern: ^\S(.*\S)?$
                     domainName:
-                      description: The name of the group's domain. Without it, the domain of the plane's admin.
+                      description: The name of the group's domain. Defaults to the domain of the ControlPlane's admin user.
                       type: string
                       minLength: 1
                       maxLength: 64
@@ -131,8 +130,7 @@ spec:
                       message: group is immutable; delete and re-create the KeystoneRoleAssignment to bind another group
                 projectRef:
                   description: >-
-                    The KeystoneProject order in the same namespace, on the same cluster, that the role is
-                    assigned on. Cannot change after creation.
+                    The KeystoneProject in this namespace on which the role is granted. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -146,8 +144,9 @@ spec:
                       message: projectRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another project
                 role:
                   description: >-
-                    Name of the Keystone role, spelled as in allowedRoles of the namespace's entry in
-                    spec.namespaceAssignments. Cannot change after creation. K-ORC itself takes at most 64 characters.
+                    The name of the Keystone role. The ControlPlane must list it, in the same spelling, in allowedRoles for
+                    this namespace. Cannot change after creation. A name with more than 64 characters is accepted here, but
+                    cannot be granted.
                   type: string
                   minLength: 1
                   maxLength: 255
@@ -162,9 +161,7 @@ spec:
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: >-
-                    The conditions, one entry per type. AssignmentReady reports on the
-                    assignment; Ready sums up.
+                  description: AssignmentReady reports on the role. Ready is True when that condition is.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -206,7 +203,7 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 roleID:
                   description: The role's id in Keystone, once the role is assigned.

@@ -48,14 +48,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired registration. At least one of catalog and account; either may be added or removed whole later.
+              description: What you order. Set catalog, account, or both. Either can be added or removed later.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to register with. It need not exist yet: a registration that names an absent one
-                    waits and reports it. Cannot change after creation; delete and re-create the object to move it.
+                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
+                    yet, the order waits. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -65,8 +65,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     namespace:
-                      description: >-
-                        The ControlPlane's namespace. Without it, the object's own, which may be written out later.
+                      description: The ControlPlane's namespace. Defaults to the order's namespace.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -81,7 +80,7 @@ spec:
                   properties:
                     serviceType:
                       description: >-
-                        Type of the service, image for example. Cannot change. The identity entry is the plane's own.
+                        The type of the service, such as image. It cannot be identity. Cannot change after creation.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -93,19 +92,17 @@ spec:
                           message: serviceType is immutable; delete and re-create the KeystoneService to register another type
                     serviceName:
                       description: >-
-                        Name of the service in the catalog. Without it, metadata.name; the stored object keeps the field
-                        empty. The name that results cannot change.
+                        The name of the service in the catalog. Defaults to metadata.name. Cannot change after creation.
                       type: string
                       minLength: 1
                       maxLength: 255
                       pattern: ^[^,]+$
                     adopt:
                       description: >-
-                        Consent to take over an entry of this type and name that exists already. It is then deleted with
-                        the object.
+                        If true, an existing service of this type and name is taken over. It is then deleted with the order.
                       type: boolean
                     endpoints:
-                      description: The service's addresses, one per interface. An entry without any is complete, too.
+                      description: The service's URLs, at most one for each interface. The list may be empty.
                       type: array
                       maxItems: 3
                       x-kubernetes-list-type: map
@@ -116,13 +113,13 @@ spec:
                         required: [interface, url]
                         properties:
                           interface:
-                            description: Who the address is for.
+                            description: The interface under which the catalog lists the URL.
                             type: string
                             enum: [public, internal, admin]
                           url:
                             description: >-
-                              The address, https://image.example.com/v2 for example. Keystone expands the placeholder
-                              $(project_id)s in it, and does not support escapes such as %20.
+                              The URL, such as https://image.example.com/v2. It may contain $(project_id)s, which Keystone
+                              replaces with the project of the token. Escapes such as %20 are not allowed.
                             type: string
                             maxLength: 225 # Keystone's own limit
                             pattern: ^https?://[^\s/]+
@@ -130,15 +127,16 @@ spec:
                               - rule: isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != ''
                                 message: url must be an absolute http or https URL with a host; write a placeholder as $(project_id)s, not %(project_id)s
                               # Keystone uses the URL as a Python format string, so it refuses or garbles an escape such as %20. A stored URL stays valid.
+                              # Keystone accepts $(compute_host)s too, but has no value for it, and leaves such an endpoint out of every catalog.
                               - rule: >-
                                   (oldSelf.hasValue() && oldSelf.value() == self) || self.replace('$(', '%(').matches(
-                                  '^([^%]|%%|%[(](project_id|tenant_id|user_id|compute_host|public_endpoint)[)]s)*$')
+                                  '^([^%]|%%|%[(](project_id|tenant_id|user_id|public_endpoint)[)]s)*$')
                                 optionalOldSelf: true
                                 message: >-
                                   url has a percent sign or a placeholder that Keystone cannot expand; remove escapes such as %20, and use only
-                                  $(project_id)s, $(tenant_id)s, $(user_id)s, $(compute_host)s or $(public_endpoint)s
+                                  $(project_id)s, $(tenant_id)s, $(user_id)s or $(public_endpoint)s
                     registeredLimits:
-                      description: CobaltCore's default quotas of the service. Accepted, and not served.
+                      description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
                       type: array
                       items:
                         description: One limit, with resourceName and defaultLimit. It is stored as it is written.
@@ -150,24 +148,21 @@ spec:
                   required: [project]
                   properties:
                     userName:
-                      description: >-
-                        Name of the user in Keystone. Without it, metadata.name; the stored object keeps the field empty.
-                        The name that results cannot change.
+                      description: The user's name in Keystone. Defaults to metadata.name. Cannot change after creation.
                       type: string
                       minLength: 1
                       maxLength: 255
                       pattern: ^[^,]+$
                     domainName:
                       description: >-
-                        Domain of the user and the project. Without it, the ControlPlane's admin domain. Cannot be set,
-                        changed or cleared later. K-ORC itself takes at most 64 characters.
+                        The domain of the user and the project. Defaults to the domain of the ControlPlane's admin user.
+                        Cannot be set, changed or removed after creation. Use at most 64 characters.
                       type: string
                       minLength: 1
                       maxLength: 255
                       pattern: ^[^,]+$
                     adopt:
-                      description: >-
-                        Consent to take over a user of this name that exists already. It is then deleted with the object.
+                      description: If true, an existing user of this name is taken over. It is then deleted with the order.
                       type: boolean
                     project:
                       description: The project that the account works in. Cannot change.
@@ -175,7 +170,7 @@ spec:
                       required: [name]
                       properties:
                         name:
-                          description: Name of the project in Keystone. K-ORC itself takes at most 64 characters.
+                          description: The project's name in Keystone. Use at most 64 characters.
                           type: string
                           minLength: 1
                           maxLength: 255
@@ -185,8 +180,8 @@ spec:
                               message: project.name is immutable; delete and re-create the KeystoneService to use another project
                         create:
                           description: >-
-                            Whether the project is created, and deleted with the object. Without it, a project that exists
-                            is referenced and never deleted.
+                            If true, the project is created, and is deleted with the order. Otherwise it must exist already,
+                            and is never deleted.
                           type: boolean
                       x-kubernetes-validations:
                         # Absent and false mean the same.
@@ -203,21 +198,23 @@ spec:
                         maxLength: 255
                         pattern: ^[^,]+$
                     systemRoles:
-                      description: CobaltCore's roles of the user on the system. Accepted, and not served.
+                      description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
                       type: array
                       items:
                         description: Name of one role.
                         type: string
                     credentialType:
                       description: >-
-                        The login in the delivered clouds.yaml. Without it, Password. A replaced password stops working at
-                        once. A replaced ApplicationCredential works for rotation.gracePeriod, and the account needs a
-                        role on its project to get one. May change at any time.
+                        The kind of login in the Secret. Defaults to Password, and can change at any time. A replaced
+                        password stops working at once. A replaced ApplicationCredential works for rotation.gracePeriod. An
+                        ApplicationCredential needs at least one entry in roles.
                       type: string
                       enum: [Password, ApplicationCredential]
                     # The operator applies the defaults of the durations, so that a stored object reads back as it was written.
                     rotation:
-                      description: When the delivered credential is replaced. Durations are written as in Go, 720h or 1h30m.
+                      description: >-
+                        The schedule on which the delivered credential is replaced. Write durations in hours, minutes and
+                        seconds, such as 720h or 1h30m.
                       type: object
                       properties:
                         mode:
@@ -227,8 +224,8 @@ spec:
                           default: Manual
                         interval:
                           description: >-
-                            Time between two credentials with mode Scheduled, from 1m to 87600h. Without it, 720h. 0s turns the
-                            schedule off.
+                            The time between two credentials if mode is Scheduled, from 1m to 87600h. Defaults to 720h. 0s
+                            turns the schedule off.
                           type: string
                           maxLength: 64
                           x-kubernetes-validations:
@@ -246,8 +243,8 @@ spec:
                               message: rotation.interval is at most 87600h
                         gracePeriod:
                           description: >-
-                            How long a replaced application credential still works. Without it, 24h. Shorter than the interval,
-                            unless that is 0s. Ignored with credentialType Password.
+                            How long a replaced application credential still works. Defaults to 24h. It must be shorter than
+                            the interval, unless that is 0s. Ignored for a password.
                           type: string
                           maxLength: 64
                           x-kubernetes-validations:
@@ -278,20 +275,20 @@ spec:
                       message: domainName is immutable; delete and re-create the KeystoneService to move its account to another domain
                       fieldPath: .domainName
                 secret:
-                  description: >-
-                    What the delivered Secret holds beyond its usual keys. A change causes no rotation.
-                    CobaltCore does not have this block.
+                  description: Options for the delivered Secret. Changing them does not replace the credential.
                   type: object
                   properties:
                     cloudName:
-                      description: Name of the entry in clouds.yaml. Without it, the ControlPlane's cloudName, which is admin by default.
+                      description: >-
+                        The name of the cloud in clouds.yaml. Defaults to the ControlPlane's cloudName, which is admin unless
+                        the platform team has changed it.
                       type: string
                       minLength: 1
                       maxLength: 255
                     formats:
                       description: >-
-                        Further keys. Env adds the OS_* variables for envFrom. CloudConf adds cloud.conf for
-                        cloud-provider-openstack and its CSI drivers.
+                        Additional keys for the Secret. Env adds the OS_* variables, for envFrom. CloudConf adds cloud.conf,
+                        for cloud-provider-openstack and its CSI drivers.
                       type: array
                       x-kubernetes-list-type: set
                       items:
@@ -300,8 +297,9 @@ spec:
                         enum: [Env, CloudConf]
                     caFile:
                       description: >-
-                        The absolute path at which consumers mount the key cacert. If Keystone has its own CA, clouds.yaml,
-                        OS_CACERT and cloud.conf name this path. Without it, only cloud.conf names one: /etc/config/cacert.
+                        The absolute path at which your pods mount the key cacert. If Keystone has a private CA, this path is
+                        written into clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf has /etc/config/cacert, and
+                        the other two have no path.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$
@@ -318,8 +316,8 @@ spec:
               properties:
                 conditions:
                   description: >-
-                    The conditions, one entry per type. CatalogReady and AccountReady say how far the two
-                    blocks are, and are True for one that is not declared; Ready sums up.
+                    CatalogReady reports on spec.catalog, and AccountReady on spec.account. Each is True if its part is not
+                    ordered. Ready is True when both are.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -361,10 +359,10 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 catalog:
-                  description: The state of the catalog block. Absent while that is not declared.
+                  description: The state of spec.catalog. Absent if that is not set.
                   type: object
                   properties:
                     serviceID:
@@ -372,14 +370,14 @@ spec:
                       type: string
                       maxLength: 1024
                     otherServiceIDs:
-                      description: Up to three other services of this type or an alias, which CatalogReady's message names.
+                      description: The ids of up to three other services that have this type or an alias of it.
                       type: array
                       items:
                         description: The id of one service in Keystone.
                         type: string
                         maxLength: 1024
                     endpoints:
-                      description: One row per declared endpoint.
+                      description: One entry for each endpoint of the spec.
                       type: array
                       x-kubernetes-list-type: map
                       x-kubernetes-list-map-keys: [interface]
@@ -389,7 +387,7 @@ spec:
                         required: [interface]
                         properties:
                           interface:
-                            description: Which of the declared endpoints it is.
+                            description: The endpoint's interface.
                             type: string
                             enum: [public, internal, admin]
                           id:
@@ -397,7 +395,7 @@ spec:
                             type: string
                             maxLength: 1024
                 account:
-                  description: The state of the account block. Absent while that is not declared.
+                  description: The state of spec.account. Absent if that is not set.
                   type: object
                   properties:
                     secretName:
@@ -413,8 +411,8 @@ spec:
                       maxLength: 1024
                     passwordGeneration:
                       description: >-
-                        Which password is wanted, counted from 1. AccountReady reports whether it is the one that works and
-                        the one that is delivered.
+                        The number of the password that was requested last, starting at 1. It works and is in the Secret when
+                        AccountReady is True.
                       type: integer
                       format: int64
                     passwordExpiresAt:
@@ -430,11 +428,13 @@ spec:
                       type: string
                       format: date-time
                     scheduledFrom:
-                      description: Where the first interval is counted from, for an account that existed before its schedule.
+                      description: The start of the first interval, if the schedule was turned on for an existing account.
                       type: string
                       format: date-time
                     unknownChildren:
-                      description: Objects with the order's labels that c5c3-orders does not serve. They stay until the order is deleted.
+                      description: >-
+                        Objects that have the order's labels, but were not created by c5c3-orders. They are left alone until
+                        the order is deleted.
                       type: array
                       items:
                         description: Kind, namespace and name of one object.
@@ -444,19 +444,20 @@ spec:
                       type: object
                       properties:
                         credentialID:
-                          description: Keystone's id of the live credential, which is delivered or about to be.
+                          description: The current credential's id in Keystone.
                           type: string
                           maxLength: 1024
                         credentialGeneration:
-                          description: Generation of the live credential, which is delivered or about to be.
+                          description: The number of the current credential. It starts at 1 and rises with each rotation.
                           type: integer
                           format: int64
                         credentialExpiresAt:
-                          description: When that credential expires in Keystone. Absent for one made with the schedule off.
+                          description: >-
+                            When the current credential expires in Keystone. Absent if it was created without a schedule.
                           type: string
                           format: date-time
                         lastRotation:
-                          description: When that credential became the live one.
+                          description: When the current credential came into use.
                           type: string
                           format: date-time
                         nextRotation:
@@ -472,11 +473,13 @@ spec:
                           type: integer
                           format: int64
                         previousCredentialDeleteAt:
-                          description: When the grace period ends. The replaced credential is kept longer while the delivered Secret holds it.
+                          description: >-
+                            When the grace period ends and the replaced credential is deleted. It is kept longer if the
+                            Secret still contains it.
                           type: string
                           format: date-time
                         revokedGeneration:
-                          description: Set by rotate --now, once all generations up to this one have ended.
+                          description: All credentials up to this generation have been revoked by c5c3-orders rotate --now.
                           type: integer
                           format: int64
           x-kubernetes-validations:

@@ -48,15 +48,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired state.
+              description: What you order.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane that the user is created in. It need not exist yet: an order that
-                    names an absent one waits and reports it. Neither half can change after creation; delete and
-                    re-create the order to move it.
+                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
+                    yet, the order waits. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -66,7 +65,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     namespace:
-                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      description: The ControlPlane's namespace. Defaults to the order's namespace.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -82,18 +81,16 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneUser to move it to another ControlPlane
                 userName:
                   description: >-
-                    Name of the user in Keystone. Without it, metadata.name; the stored object keeps the field empty.
-                    The name that results cannot change. The ControlPlane's admin user and the users of the built-in
-                    services are reserved, and an existing user is never taken over.
+                    The user's name in Keystone. Defaults to metadata.name. Cannot change after creation. The name must be
+                    unused, because an existing user is never taken over.
                   type: string
                   minLength: 1
                   maxLength: 255
                   pattern: ^[^,]+$
                 passwordGeneration:
                   description: >-
-                    The lowest generation that the delivered password may have. The schedule raises the live
-                    generation by itself; setting this above status.passwordGeneration rotates at once. Lowering
-                    or removing it leaves the live generation as it is. At most 1000000000.
+                    Set this above status.passwordGeneration to replace the password now. Scheduled rotations raise only the
+                    number in the status. Lowering or removing the field has no effect. At most 1000000000.
                   type: integer
                   format: int64
                   minimum: 1
@@ -104,7 +101,9 @@ spec:
                       optionalOldSelf: true
                       message: passwordGeneration is at most 1000000000
                 rotation:
-                  description: When the password is replaced. Durations are written as in Go, 720h or 1h30m.
+                  description: >-
+                    The schedule on which the password is replaced. Write durations in hours, minutes and seconds, such as
+                    720h or 1h30m.
                   type: object
                   default: {}
                   properties:
@@ -129,20 +128,20 @@ spec:
                             duration(self) <= duration('87600h')
                           message: rotation.interval is at most 87600h
                 secret:
-                  description: >-
-                    What the delivered Secret holds beyond its usual keys. A change causes no rotation.
-                    CobaltCore does not have this block.
+                  description: Options for the delivered Secret. Changing them does not replace the credential.
                   type: object
                   properties:
                     cloudName:
-                      description: Name of the entry in clouds.yaml. Without it, the ControlPlane's cloudName, which is admin by default.
+                      description: >-
+                        The name of the cloud in clouds.yaml. Defaults to the ControlPlane's cloudName, which is admin unless
+                        the platform team has changed it.
                       type: string
                       minLength: 1
                       maxLength: 255
                     projectRef:
                       description: >-
-                        A KeystoneProject in this namespace, to which the login is scoped. The first delivery waits until a
-                        KeystoneRoleAssignment has bound a role of this user on it. Without it, the login is unscoped.
+                        A KeystoneProject in this namespace. The delivered login is scoped to that project, and is first
+                        delivered when the user has a role on it. If unset, the login is unscoped.
                       type: object
                       required: [name]
                       properties:
@@ -153,8 +152,8 @@ spec:
                           maxLength: 253
                     formats:
                       description: >-
-                        Further keys. Env adds the OS_* variables for envFrom. CloudConf adds cloud.conf for
-                        cloud-provider-openstack and its CSI drivers.
+                        Additional keys for the Secret. Env adds the OS_* variables, for envFrom. CloudConf adds cloud.conf,
+                        for cloud-provider-openstack and its CSI drivers.
                       type: array
                       x-kubernetes-list-type: set
                       items:
@@ -163,8 +162,9 @@ spec:
                         enum: [Env, CloudConf]
                     caFile:
                       description: >-
-                        The absolute path at which consumers mount the key cacert. If Keystone has its own CA, clouds.yaml,
-                        OS_CACERT and cloud.conf name this path. Without it, only cloud.conf names one: /etc/config/cacert.
+                        The absolute path at which your pods mount the key cacert. If Keystone has a private CA, this path is
+                        written into clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf has /etc/config/cacert, and
+                        the other two have no path.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$
@@ -175,9 +175,7 @@ spec:
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: >-
-                    The conditions, one entry per type. UserReady and DeliveryReady report on the user and its Secret;
-                    Ready sums up.
+                  description: UserReady reports on the user, and DeliveryReady on the Secret. Ready is True when both are.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -219,14 +217,14 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 userID:
                   description: The user's id in Keystone, once it exists.
                   type: string
                   maxLength: 1024
                 passwordGeneration:
-                  description: Generation of the password that Keystone holds.
+                  description: The number of the current password. It starts at 1 and rises with each rotation.
                   type: integer
                   format: int64
                 lastPasswordRotation:

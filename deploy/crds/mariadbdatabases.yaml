@@ -49,15 +49,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired state.
+              description: What you order.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane whose shared MariaDB holds the schema. It need not exist yet: an order that
-                    names an absent one waits and reports it. Neither half can change after creation; delete and
-                    re-create the order to move it.
+                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
+                    yet, the order waits. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -67,7 +66,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     namespace:
-                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      description: The ControlPlane's namespace. Defaults to the order's namespace.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -83,30 +82,26 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the MariaDBDatabase to move it to another ControlPlane
                 databaseName:
                   description: >-
-                    Name of the schema. Without it, metadata.name with every - replaced by _; the stored object
-                    keeps the field empty. The name that results cannot change: delete and re-create the order to
-                    move to another schema. MariaDB's own schemas, Keystone's, and one that another Database object
-                    names are refused.
+                    The name of the schema. Defaults to metadata.name, with each - replaced by _. Cannot change after
+                    creation. The name must be unused, and cannot be that of a system schema or of Keystone's.
                   type: string
                   minLength: 1
                   maxLength: 64
                   pattern: ^[A-Za-z0-9_]+$
                 deletionPolicy:
                   description: >-
-                    What becomes of the schema when the order is deleted: Retain keeps it with all that is in it,
-                    Delete drops it. The value at the time of deletion applies.
+                    What happens to the schema when the order is deleted. Retain keeps it with its data, and Delete drops it.
+                    Can change at any time before the deletion.
                   type: string
                   enum: [Retain, Delete]
                   default: Retain
                 secret:
-                  description: >-
-                    What the delivered Secret holds beyond its usual keys.
-                    CobaltCore does not have this block.
+                  description: Options for the delivered Secret. Changing them does not replace the credential.
                   type: object
                   properties:
                     formats:
                       description: >-
-                        Further keys. URL adds url, the connection URL for SQLAlchemy and oslo.db.
+                        Additional keys for the Secret. URL adds url, a connection URL for SQLAlchemy and oslo.db.
                       type: array
                       x-kubernetes-list-type: set
                       items:
@@ -115,8 +110,8 @@ spec:
                         enum: [URL]
                     caFile:
                       description: >-
-                        The absolute path at which consumers mount the key ca.crt. If the database speaks TLS, the URL names
-                        this path as ssl_ca.
+                        The absolute path at which your pods mount the key ca.crt. If the database uses TLS, this path is
+                        written into the URL as ssl_ca.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$
@@ -128,8 +123,8 @@ spec:
               properties:
                 conditions:
                   description: >-
-                    The conditions, one entry per type. DatabaseReady reports on schema and
-                    credential, DeliveryReady on the delivered Secret; Ready sums up.
+                    DatabaseReady reports on the schema with its user, and DeliveryReady on the Secret. Ready is True when
+                    both are.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -171,7 +166,7 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 databaseName:
                   description: Name of the schema, once it exists.
@@ -182,10 +177,10 @@ spec:
                   type: string
                   maxLength: 1024
                 host:
-                  description: Where the database is reached from the order's cluster, as last delivered.
+                  description: The host in the delivered Secret.
                   type: string
                 port:
-                  description: The port there.
+                  description: The port in the delivered Secret.
                   type: integer
                   format: int32
                 credentialsRefreshedAt:
@@ -193,7 +188,7 @@ spec:
                   type: string
                   format: date-time
                 credentialsRevokedUpTo:
-                  description: Set by rotate --now, once all credentials that were issued up to this time have ended.
+                  description: All credentials issued up to this time have been revoked by c5c3-orders rotate --now.
                   type: string
                   format: date-time
                 secretName:

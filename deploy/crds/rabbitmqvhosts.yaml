@@ -47,14 +47,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: The desired state.
+              description: What you order.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane that serves the order. It need not exist yet: an order that names an absent one waits and reports it.
-                    Neither half can change after creation; delete and re-create the order to move it.
+                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
+                    yet, the order waits. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -64,7 +64,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     namespace:
-                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      description: The ControlPlane's namespace. Defaults to the order's namespace.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -80,9 +80,9 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the RabbitMQVhost to move it to another ControlPlane
                 passwordGeneration:
                   description: >-
-                    The lowest generation that the delivered user may have. Setting it above status.passwordGeneration rotates
-                    at once. Users below it end with the grace period, even if they have connections. Lowering or removing it
-                    leaves the live generation as it is. At most 1000000000.
+                    Set this above status.passwordGeneration to replace the user now. Older users are then deleted after the
+                    grace period, even if clients are connected. Lowering or removing the field has no effect. At most
+                    1000000000.
                   type: integer
                   format: int64
                   minimum: 1
@@ -93,7 +93,9 @@ spec:
                       optionalOldSelf: true
                       message: passwordGeneration is at most 1000000000
                 rotation:
-                  description: When the user is replaced. Durations are written as in Go, 720h or 1h30m.
+                  description: >-
+                    The schedule on which the user is replaced. Write durations in hours, minutes and seconds, such as 720h
+                    or 1h30m.
                   type: object
                   default: {}
                   properties:
@@ -141,7 +143,9 @@ spec:
                         duration(self.gracePeriod) < duration(self.interval)
                       message: rotation.gracePeriod must be shorter than rotation.interval; it is 24h by default, so for 24h or less set gracePeriod too
                 deletionPolicy:
-                  description: What becomes of the vhost with its queues and messages when the order is deleted. Its users always go.
+                  description: >-
+                    What happens to the vhost when the order is deleted. Retain keeps it with its queues and messages, and
+                    Delete removes it. Its users are deleted in both cases.
                   type: string
                   enum: [Retain, Delete]
                   default: Retain
@@ -153,7 +157,8 @@ spec:
               properties:
                 conditions:
                   description: >-
-                    The conditions, one entry per type. VhostReady and DeliveryReady have the cause; Ready sums up.
+                    VhostReady reports on the vhost with its user, and DeliveryReady on the Secret. Ready is True when both
+                    are.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -195,14 +200,14 @@ spec:
                   type: integer
                   format: int64
                 lastHandledResyncAt:
-                  description: The value of the annotation c5c3.io/resync-requested-at that was handled last.
+                  description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 vhost:
-                  description: The vhost's name, which is the order's with a hash.
+                  description: The vhost's name, which is the order's name followed by a hash.
                   type: string
                   maxLength: 255
                 username:
-                  description: The live user.
+                  description: The name of the current user.
                   type: string
                   maxLength: 255
                 host:
@@ -214,11 +219,11 @@ spec:
                   type: integer
                   format: int32
                 passwordGeneration:
-                  description: Generation of the live user, which is delivered or about to be.
+                  description: The number of the current user. It starts at 1 and rises with each rotation.
                   type: integer
                   format: int64
                 lastRotation:
-                  description: When that user became the live one.
+                  description: When the current user came into use.
                   type: string
                   format: date-time
                 nextRotation:
@@ -234,7 +239,7 @@ spec:
                   type: string
                   format: date-time
                 revokedGeneration:
-                  description: Set by rotate --now, once all generations up to this one have ended.
+                  description: All users up to this generation have been deleted by c5c3-orders rotate --now.
                   type: integer
                   format: int64
                 connectedUsers:

@@ -44,6 +44,7 @@ create:
   - {case: a port without a host, set: {spec.endpoints: [{interface: public, url: "http://:9001"}]}, refused: "url must be an absolute http or https URL with a host; write a placeholder as $(project_id)s, not %(project_id)s", field: "spec.endpoints[0].url"}
   - {case: an escape, set: {spec.endpoints: [{interface: public, url: "http://dns/a%20b"}]}, refused: url has a percent sign or a placeholder that Keystone cannot expand, field: "spec.endpoints[0].url"}
   - {case: an unknown placeholder, set: {spec.endpoints: [{interface: public, url: "http://dns/$(zone)s"}]}, refused: url has a percent sign or a placeholder that Keystone cannot expand, field: "spec.endpoints[0].url"}
+  - {case: a placeholder without a value in Keystone, set: {spec.endpoints: [{interface: public, url: "http://dns/$(compute_host)s"}]}, refused: a placeholder that Keystone cannot expand, field: "spec.endpoints[0].url"}
   - {case: a URL of 225 bytes, set: {spec.endpoints: [{interface: public, url: !times [214, a, "http://dns/"]}]}, admitted: true}
   - {case: a URL of 226 bytes, set: {spec.endpoints: [{interface: public, url: !times [215, a, "http://dns/"]}]}, refused: Too long, field: "spec.endpoints[0].url"}
 

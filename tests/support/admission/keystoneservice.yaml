@@ -73,6 +73,7 @@ create:
   - {case: a URL with an escape that Keystone garbles, set: {spec.catalog.endpoints.0.url: "https://a/my%20service"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
   - {case: a URL that ends in a percent sign, set: {spec.catalog.endpoints.0.url: "https://a/?load=100%"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
   - {case: an unknown placeholder, set: {spec.catalog.endpoints.0.url: "https://a/$(project)s"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
+  - {case: a placeholder without a value in Keystone, set: {spec.catalog.endpoints.0.url: "https://a/$(compute_host)s"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
   - {case: a placeholder without its type, set: {spec.catalog.endpoints.0.url: "https://a/$(project_id)"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
   - {case: two placeholders and a dollar sign, set: {spec.catalog.endpoints.0.url: "https://a/AUTH_$(tenant_id)s/$(user_id)s/$all"}, admitted: true}
   - {case: percent signs that Keystone expands, set: {spec.catalog.endpoints.0.url: "https://a/?p=%(project_id)s&q=%%20"}, admitted: true}
