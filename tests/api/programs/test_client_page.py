@@ -9,7 +9,9 @@ from workflows.keystoneproject import reasons
 
 
 async def test_the_documented_client_prints_the_verdicts(product):
-    (program,) = blocks(ROOT / "docs/how-to/temporal-client.md", "python")
+    page = ROOT / "docs/how-to/temporal-client.md"
+    (program,) = blocks(page, "python")
+    (output,) = blocks(page, "text")
     await product.world.plane()
     async with product.world.korc.playing():
         ref = await product.world.order()
@@ -19,4 +21,4 @@ async def test_the_documented_client_prints_the_verdicts(product):
             sys.executable, "-c", program.text, *arguments, cwd=ROOT, stdout=asyncio.subprocess.PIPE
         )
         printed, _ = await process.communicate()
-    assert printed.decode() == "ProjectReady True ProjectProvisioned\n"
+    assert printed.decode() == output.text == "ProjectReady True ProjectProvisioned\n"
