@@ -1,4 +1,4 @@
-"""The commands and their options. `commands` has their functions. Exit codes:
+"""The commands and their options. `commands` finds and runs their functions. Exit codes:
 
 0    success
 1    failure: a missing order, a failed check, a timeout, or an unreachable system
@@ -19,7 +19,7 @@ from click import Argument, Context, Option, Parameter
 from worker.cli import FILES, arguments, resolve, verbs
 from worker.cli.errors import NotDone
 from worker.cli.plane.group import plane
-from worker.cli.verbs import PLACE, TIMEOUT, Program, Verb, output
+from worker.cli.verbs import PLACE, TIMEOUT, MainGroup, Verb, output
 from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 
 PROGRAM = "c5c3-orders"
@@ -35,13 +35,13 @@ _SELECTION = (
 )
 
 
-def _words(metavar: str, *, required: bool = False) -> Argument:
-    return Argument(["words"], nargs=-1, required=required, metavar=metavar, shell_complete=verbs.complete_order)
+def _positional(metavar: str, *, required: bool = False) -> Argument:
+    return Argument(["args"], nargs=-1, required=required, metavar=metavar, shell_complete=verbs.complete_order)
 
 
 def _list(name: str, text: str, *, in_context: bool) -> Verb:
     options = [
-        _words("[KIND[,KIND]... | ORDER...]"),
+        _positional("[KIND[,KIND]... | ORDER...]"),
         Option(["--kind"], metavar="KIND", shell_complete=verbs.complete_kind, help="Only orders of this kind."),
         verbs.namespace("Only orders in this namespace."),
         *_FILES,
@@ -56,14 +56,16 @@ def _list(name: str, text: str, *, in_context: bool) -> Verb:
 
 
 def _on_order(name: str, text: str, *options: Option, default_kind: str = "") -> Verb:
-    """A command for one order. All of them take the same arguments."""
-    text += f"\n\n{_ORDER}" + (f" The default KIND is {default_kind}." if default_kind else "")
-    params = [_words("ORDER", required=True), *PLACE, *options, output()]
+    """Returns a command that acts on one order. All of those take the same arguments."""
+    text += f"\n\n{_ORDER}"
+    if default_kind:
+        text += f" The default KIND is {default_kind}."
+    params = [_positional("ORDER", required=True), *PLACE, *options, output()]
     return Verb(name, text, params, partial(resolve.one_order, default_kind))
 
 
 def _program(name: str, package: str, text: str) -> click.Command:
-    """Passes all arguments, including --help, to the program that `python -m PACKAGE` starts."""
+    """Returns a command that passes all its arguments, including --help, to `python -m PACKAGE`."""
 
     def start(argv: Sequence[str]) -> None:
         try:
@@ -124,7 +126,7 @@ _COMMANDS = (
         "wait",
         f"Wait until orders are Ready or deleted.\n\n{_ORDER} With --all, -A, -l or --plane, name kinds or nothing.",
         [
-            _words("[ORDER...]"),
+            _positional("[ORDER...]"),
             *PLACE,
             *_FILES,
             Option(["--all", "everything"], is_flag=True, help="All orders of the namespace."),
@@ -145,7 +147,7 @@ _COMMANDS = (
         "credentials",
         "Print one key of an order's delivered Secret, with your own rights."
         f"\n\n{_ORDER} The default KEY is clouds.yaml, transport_url or url.",
-        [_words("ORDER [KEY]", required=True), *PLACE],
+        [_positional("ORDER [KEY]", required=True), *PLACE],
         resolve.order_and_key,
     ),
     _on_order(
@@ -214,13 +216,14 @@ _COMMANDS = (
     _version,
 )
 
-main = Program(
+main = MainGroup(
     PROGRAM,
     _COMMANDS,
     help="Inspect, repair and serve the orders of an OpenStack control plane.",
     epilog="\b\nExamples:\n  c5c3-orders wait -f tenant.yaml"
     "\n  c5c3-orders list --not-ready\n  c5c3-orders explain keystoneproject/reporting -n team-a"
-    "\n\n\b\nShort names of kinds:\n" + "\n".join(f"  {a:<12}{b}" for a, b in arguments.SHORT_NAMES.items()),
+    "\n\n\b\nShort names of kinds:\n"
+    + "\n".join(f"  {short:<12}{kind}" for short, kind in arguments.SHORT_NAMES.items()),
     params=[
         Option(["--version"], is_flag=True, expose_value=False, callback=_version_option, help="Show the version.")
     ],

@@ -5,18 +5,19 @@ from __future__ import annotations
 import difflib
 import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 import click
 
-from workflows.api import kinds
+from workflows.api import durations, kinds
 from workflows.api.kinds import CONTROL_PLANE, Kind
 
 MANAGEMENT = "management"
 """The management cluster's name in options and output."""
 
-KINDS = tuple(each for each in vars(kinds).values() if isinstance(each, Kind) and each.group == CONTROL_PLANE.group)
-"""The kinds of the product's registry, without the cost of importing it."""
+KINDS = tuple(kind for kind in vars(kinds).values() if isinstance(kind, Kind) and kind.group == CONTROL_PLANE.group)
+"""The kinds of order and ControlPlane. The registry has the same, but takes long to import."""
 
 SHORT_NAMES = {
     "kssvc": "KeystoneService",
@@ -33,7 +34,8 @@ SHORT_NAMES = {
 FORMS = "KIND/NAME -n NAMESPACE, or KIND NAMESPACE/NAME[@CLUSTER]"
 _PLACE = re.compile("(?:(?P<namespace>[^/@]+)/)?(?P<name>[^/@]+)(?:@(?P<cluster>[^/@]*))?")
 _EVERY_KIND = ("c5c3", "all", "orders")
-_ALSO = {"plane": CONTROL_PLANE.plural, "planes": CONTROL_PLANE.plural}
+_PLANE_ALIASES = ("plane", "planes")
+"""Our own names for the kind ControlPlane. kubectl does not have them."""
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 
 
@@ -47,7 +49,7 @@ class OrderName(NamedTuple):
 
 
 class Selection(NamedTuple):
-    """Orders by their properties. An empty field selects all.
+    """Which orders a command is about. An empty field selects all.
 
     names    pairs of a kind and a name
     cluster  `all`, `management`, or a target cluster's name
@@ -64,7 +66,7 @@ class Selection(NamedTuple):
 
     @property
     def in_namespace(self) -> str:
-        """The end of a sentence about these orders, such as " in namespace shop"."""
+        """Returns " in namespace shop" for the end of a message, or nothing if all namespaces are selected."""
         return f" in namespace {self.namespace}" if self.namespace else ""
 
 
@@ -75,8 +77,10 @@ class GroupName(NamedTuple):
     domain: str = ""
 
     def __str__(self) -> str:
-        """The form that `group_name` parses."""
-        return f"{self.name}@{self.domain}" if self.domain or "@" in self.name else self.name
+        """Returns the form that `group_name` parses. A name that contains `@` gets another, also without a domain."""
+        if self.domain or "@" in self.name:
+            return f"{self.name}@{self.domain}"
+        return self.name
 
 
 class Assignment(NamedTuple):
@@ -89,7 +93,7 @@ class Assignment(NamedTuple):
 
     @property
     def has_parts(self) -> bool:
-        """False if the namespace is meant as a whole."""
+        """True if it names roles or groups. `plane unassign` then removes only those, and not the namespace."""
         return bool(self.roles or self.groups)
 
 
@@ -101,30 +105,36 @@ class Goal(NamedTuple):
 
 
 def _spellings(known: Sequence[Kind]) -> dict[str, str]:
-    return {
-        word + suffix: kind.kind
-        for kind in known
-        for word in (kind.kind.lower(), kind.plural, *(short for short, of in SHORT_NAMES.items() if of == kind.kind))
-        for suffix in ("", f".{kind.group}", f".{kind.version}.{kind.group}")
-    }
+    """Returns each kind's name by the spellings that kubectl accepts, such as `ksuser` and `keystoneusers.c5c3.io`."""
+    spellings = {}
+    for kind in known:
+        short_names = [short for short, name in SHORT_NAMES.items() if name == kind.kind]
+        for word in (kind.kind.lower(), kind.plural, *short_names):
+            for suffix in ("", f".{kind.group}", f".{kind.version}.{kind.group}"):
+                spellings[word + suffix] = kind.kind
+    return spellings
 
 
 def kind(known: Sequence[Kind], text: str) -> str:
-    """The kind's name, from any spelling that kubectl accepts."""
-    spellings, word = _spellings(known), _ALSO.get(text.lower(), text.lower())
+    """Returns the kind's name for any of its spellings: `KeystoneUser` for `ksuser`."""
+    spellings = _spellings(known)
+    word = CONTROL_PLANE.plural if text.lower() in _PLANE_ALIASES else text.lower()
     if word in spellings:
         return spellings[word]
-    near = [each for each in spellings if len(word) > 2 and word in each] or difflib.get_close_matches(word, spellings)
+    # A part of a name, such as `project`, is a better guess than a similar name.
+    containing = [spelling for spelling in spellings if len(word) > 2 and word in spelling]
+    near = containing or difflib.get_close_matches(word, spellings)
     hint = f" Did you mean {spellings[near[0]]}?" if near else ""
-    raise click.UsageError(f"{text!r} is not a kind of order.{hint} The kinds are {', '.join(k.kind for k in known)}.")
+    names = ", ".join(other.kind for other in known)
+    raise click.UsageError(f"{text!r} is not a kind of order.{hint} The kinds are {names}.")
 
 
 def kinds_of(known: Sequence[Kind], text: str) -> frozenset[str]:
     """Parses `KIND[,KIND]...`. The result is empty for all kinds."""
-    words = [word for word in text.split(",") if word]
-    if any(word.lower() in _EVERY_KIND for word in words):
+    names = [name for name in text.split(",") if name]
+    if any(name.lower() in _EVERY_KIND for name in names):
         return frozenset()
-    return frozenset(kind(known, word) for word in words)
+    return frozenset(kind(known, name) for name in names)
 
 
 def is_whole_order(word: str) -> bool:
@@ -132,21 +142,21 @@ def is_whole_order(word: str) -> bool:
     return "/" in word or ":" in word
 
 
-def names_orders(words: Sequence[str]) -> bool:
-    """True if the words name orders, and False if they name only kinds or nothing."""
-    return len(words) > 1 or any(map(is_whole_order, words))
+def names_orders(args: Sequence[str]) -> bool:
+    """True if the arguments name orders, and False if they name only kinds or nothing."""
+    return len(args) > 1 or any(map(is_whole_order, args))
 
 
-def each_order(words: Sequence[str]) -> list[Sequence[str]]:
-    """Splits `KIND PLACE PLACE...` or `KIND/PLACE KIND/PLACE...` into the words of each order."""
-    if len(words) == 1 or is_whole_order(words[0]):
-        return [(word,) for word in words]
-    return [(words[0], word) for word in words[1:]]
+def each_order(args: Sequence[str]) -> list[Sequence[str]]:
+    """Splits `KIND PLACE PLACE...` or `KIND/PLACE KIND/PLACE...` into the arguments of each order."""
+    if len(args) == 1 or is_whole_order(args[0]):
+        return [(word,) for word in args]
+    return [(args[0], word) for word in args[1:]]
 
 
 def order(
     known: Sequence[Kind],
-    words: Sequence[str],
+    args: Sequence[str],
     namespace_flag: str | None,
     cluster_flag: str | None,
     context_namespace: Callable[[], str],
@@ -154,59 +164,69 @@ def order(
     *,
     any_namespace: bool = False,
 ) -> OrderName:
-    """Parses `KIND PLACE`, `KIND/PLACE` or `KIND:PLACE`, where PLACE is `[NAMESPACE/]NAME[@CLUSTER]`.
+    """Returns the order that the arguments name: `KIND PLACE`, `KIND/PLACE` or `KIND:PLACE`.
 
-    With a `default_kind`, PLACE alone is enough. `A/B` then means KIND/NAME only if A is a kind and the flag or the
-    kubeconfig's context gives a namespace. With `any_namespace`, the order need not have one.
+    PLACE is `[NAMESPACE/]NAME[@CLUSTER]`. The flags are the values of -n and --cluster.
+
+    context_namespace  returns the namespace of the kubeconfig's context, which is used if no other is given
+    default_kind       the command's usual kind, as `rotate` has one. PLACE alone is enough then
+    any_namespace      the order need not have a namespace, because `list` then searches all
     """
-    if len(words) > 1:
-        kind_word, *places = words
+    if len(args) == 1:
+        parts = _kind_and_place(known, args[0], namespace_flag, context_namespace, default_kind)
     else:
-        kind_word, *places = _split(known, words[0], namespace_flag, context_namespace, default_kind)
-    place = _PLACE.fullmatch(places[0]) if len(places) == 1 else None
+        parts = list(args)
+    place = _PLACE.fullmatch(parts[1]) if len(parts) == 2 else None
     if place is None:
-        raise click.UsageError(f"{' '.join(words)!r} does not name one order. Write {FORMS}.")
+        raise click.UsageError(f"{' '.join(args)!r} does not name one order. Write {FORMS}.")
 
-    found = kind(known, kind_word)
-    within = agreed("namespace", place["namespace"], namespace_flag) or context_namespace()
-    if not within and not any_namespace:
-        raise click.UsageError(f"{found} {place['name']!r} lacks the namespace. Add -n NAMESPACE.")
+    kind_name = kind(known, parts[0])
+    its_namespace = agreed("namespace", place["namespace"], namespace_flag) or context_namespace()
+    if not its_namespace and not any_namespace:
+        raise click.UsageError(f"{kind_name} {place['name']!r} lacks the namespace. Add -n NAMESPACE.")
     cluster = agreed("cluster", place["cluster"], cluster_flag)
-    return OrderName(found, namespace(within), place["name"], "" if cluster == MANAGEMENT else cluster)
+    if cluster == MANAGEMENT:
+        cluster = ""  # as in a workflow id
+    return OrderName(kind_name, namespace(its_namespace), place["name"], cluster)
 
 
-def _split(
+def _kind_and_place(
     known: Sequence[Kind],
     word: str,
     namespace_flag: str | None,
     context_namespace: Callable[[], str],
     default_kind: str,
 ) -> list[str]:
-    """Splits a single word into the kind and the place."""
+    """Splits a single argument into the kind and the place. Only `A/B` is ambiguous: A is a kind or a namespace."""
     parts = re.split("[:/]", word, maxsplit=1)
-    if ":" in word or word.count("/") > 1:  # user:shop/owner, user/shop/owner
+    if ":" in word or word.count("/") > 1:  # ksuser:shop/owner, ksuser/shop/owner
         return parts
 
     first = parts[0].lower()
-    is_kind = first in _spellings(known) or (first in _ALSO and not default_kind)
+    is_kind = first in _spellings(known)
+    if first in _PLANE_ALIASES and not default_kind:
+        is_kind = True  # but no plane can be rotated, so in `rotate plane/owner` it is a namespace
+
     if len(parts) == 1:  # owner
         begins_with_kind = False
-    elif namespace_flag:  # user/owner -n shop, but not shop/owner -n shop
+    elif namespace_flag:  # ksuser/owner -n shop, but not shop/owner -n shop
         begins_with_kind = parts[0] != namespace_flag
-    else:  # user/owner. Without a namespace from the context, `user` has to be the namespace
+    else:  # ksuser/owner. If the context has no namespace either, A has to be the namespace
         begins_with_kind = is_kind and bool(context_namespace())
 
     if begins_with_kind:
         return parts
-    if default_kind:
+    if default_kind:  # rotate shop/owner
         return [default_kind, word]
-    if not is_kind and not difflib.get_close_matches(first, _spellings(known)):
-        raise click.UsageError(f"{word!r} lacks the kind. Write {FORMS}.")
-    return parts  # the caller reports the misspelled kind, or the missing name
+
+    # The argument is incomplete. What remains is to choose the error.
+    if is_kind or difflib.get_close_matches(first, _spellings(known)):
+        return parts  # `order` reports the misspelt kind, the missing name or the missing namespace
+    raise click.UsageError(f"{word!r} lacks the kind. Write {FORMS}.")
 
 
 def agreed(option: str, argument: str | None, flag: str | None) -> str:
-    """A value that may be given as an argument or as an option."""
+    """Returns a value that may be given in the argument or as an option. Raises an error if the two differ."""
     if argument and flag and argument != flag:
         raise click.UsageError(f"The {option} is given twice: {argument!r} and --{option} {flag!r}.")
     return argument or flag or ""
@@ -220,7 +240,7 @@ def namespace(text: str) -> str:
 
 
 def object_name(text: str) -> str:
-    """Validates the name of a new object that other objects carry in a label."""
+    """Validates the name of a namespace or a plane. It has at most 63 characters, because labels carry it."""
     if len(text) > 63 or not re.fullmatch("[a-z0-9]([-a-z0-9]*[a-z0-9])?", text):
         raise click.BadParameter(f"{text!r} is not a name of at most 63 lower-case letters, digits and inner '-'.")
     return text
@@ -234,8 +254,8 @@ def assignment(text: str) -> Assignment:
         raise click.BadParameter(f"{cluster!r} is not the name of a cluster.")
     if not re.fullmatch("[-a-z0-9]+", name):
         raise click.BadParameter(f"{text!r} is not NAMESPACE or NAMESPACE=ROLE,ROLE, as in books=member,reader.")
-    named = tuple(filter(None, map(str.strip, roles.split(","))))
-    return Assignment(object_name(name), "" if cluster == MANAGEMENT else cluster, named)
+    role_names = tuple(filter(None, map(str.strip, roles.split(","))))
+    return Assignment(object_name(name), "" if cluster == MANAGEMENT else cluster, role_names)
 
 
 def group_name(text: str) -> GroupName:
@@ -247,15 +267,13 @@ def group_name(text: str) -> GroupName:
 
 
 def duration(text: str) -> float:
-    """Seconds, from a number of seconds or from a duration such as `1m30s`."""
-    part = r"(\d+(?:\.\d+)?)(ms|s|m|h)"
-    try:
-        if re.fullmatch(f"({part})+", text):
-            return sum(float(number) * _UNITS[unit] for number, unit in re.findall(part, text))
+    """Returns the seconds for a number of seconds, or for a duration such as `1m30s`."""
+    seconds = durations.total_seconds(text, _UNITS, number=r"\d+(?:\.\d+)?")
+    if seconds is not None:
+        return seconds
+    with suppress(ValueError):
         if float(text) >= 0:
             return float(text)
-    except ValueError:
-        pass
     raise click.BadParameter(f"{text!r} is not a duration such as 30, 90s, 5m or 1h30m.")
 
 
@@ -263,6 +281,6 @@ def goal(text: str) -> Goal:
     """Parses `--for` as `kubectl wait` does, and also accepts `ready`."""
     if text.lower() in ("delete", "deleted"):
         return Goal("")
-    if found := re.fullmatch(r"ready|condition=(\w+)(?:=(true|false))?", text, re.IGNORECASE):
-        return Goal(found[1] or "Ready", (found[2] or "True").capitalize())
+    if match := re.fullmatch(r"ready|condition=(\w+)(?:=(true|false))?", text, re.IGNORECASE):
+        return Goal(match[1] or "Ready", (match[2] or "True").capitalize())
     raise click.BadParameter(f"{text!r} is not ready, delete or condition=TYPE[=True|False].")

@@ -1,4 +1,4 @@
-"""Replaces the response bodies in a message by their text, for people. Conditions and JSON have K-ORC's exact words.
+"""Makes the HTTP response bodies that K-ORC quotes in a message readable. JSON output keeps the exact message.
 
 Keystone sends JSON, and a proxy in front of it HTML.
 """
@@ -16,9 +16,9 @@ _TAG = re.compile(r"<[^<>]*>")
 
 
 def readable(message: str) -> str:
-    """A body of another form stays as it is."""
+    """Returns the message with each quoted JSON error or HTML page replaced by its text. Other bodies stay."""
     parts = _BEFORE_BODY.split(message)
-    for number in range(2, len(parts), 2):
+    for number in range(2, len(parts), 2):  # text, separator, body, separator, body, ...
         body = parts[number]
         parts[number] = _of_page(body) if body.startswith("<") else _of_error(body)
     return "".join(parts)

@@ -26,7 +26,7 @@ MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
 
 async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
     data = await _delivered(reach, ref)
-    chosen = key or next((each for each in MAIN_KEYS if each in data), "")
+    chosen = key or next((name for name in MAIN_KEYS if name in data), "")
     keys = ", ".join(sorted(data))
     if not chosen:
         raise NotDone(f"name a key after {ref.workflow_id}. Its Secret has {keys}", 2)
@@ -41,10 +41,11 @@ async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
 
 
 async def _delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
-    """The Secret's data. Raises NotDone if the order has delivered none."""
-    kind, name = reach.registry[ref.kind], delivered_name(ref)
+    """Returns the data of the order's Secret, in base64. Raises NotDone if the order has delivered none."""
+    kind = reach.registry[ref.kind]
+    name = delivered_name(ref)
     if not _delivers(kind, ref, name):
-        others = ", ".join(each.name for each in reach.registry if _delivers(each, ref, name))
+        others = ", ".join(other.name for other in reach.registry if _delivers(other, ref, name))
         raise NotDone(f"a {ref.kind} delivers no Secret. These kinds do: {others}", 2)
     if ref.cluster:
         remedy = f"leave {ref.cluster} out, and name your own login to that cluster with --context or --kubeconfig"
@@ -65,14 +66,14 @@ async def _delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
 
 
 def _delivers(kind: OrderKind, ref: OrderRef, name: str) -> bool:
-    return any(each == name for _, each in kind.marks(ref, "").also)
+    return any(marked == name for _, marked in kind.marks(ref, "").also)
 
 
 def _is_own(kind: OrderKind, ref: OrderRef, uid: str, secret: Object) -> bool:
-    """Another order of the same name, or a person, may have made the Secret."""
-    meta, marks = Meta.model_validate(secret["metadata"]), kind.marks(ref, uid)
-    if (EXTERNAL_SECRET, meta.name) in marks.also:
-        return any(
-            (each.get("kind"), each.get("name")) == (EXTERNAL_SECRET.kind, meta.name) for each in meta.owner_references
-        )
+    """True if this order has delivered the Secret, and not a person or another kind's order of the same name."""
+    meta = Meta.model_validate(secret["metadata"])
+    marks = kind.marks(ref, uid)
+    if (EXTERNAL_SECRET, meta.name) in marks.also:  # External Secrets writes it, so the order's ExternalSecret owns it
+        owners = [(owner.get("kind"), owner.get("name")) for owner in meta.owner_references]
+        return (EXTERNAL_SECRET.kind, meta.name) in owners
     return marks.delivered(meta)

@@ -13,7 +13,7 @@ from worker.cli.bodies import readable
 
 
 class NotDone(click.ClickException):
-    """The command failed. The message gives the reason, and `more` has further reasons."""
+    """The command has failed. `message` gives the reason, and `more` further reasons, each printed on its own line."""
 
     def __init__(self, message: str, exit_code: int = 1, more: Sequence[str] = ()) -> None:
         self.lines = (message, *more)
@@ -35,9 +35,10 @@ def report(error: click.ClickException, *, as_json: bool) -> int:
 
 
 def complain(text: str) -> None:
+    """Prints an error, a warning or a note on stderr."""
     print(plain(text), file=sys.stderr)
 
 
 def plain(text: str) -> str:
-    """Text for people. It has no control characters, so that text from a cluster cannot control the terminal."""
+    """Returns the text on one line without control characters, so that a cluster's text cannot control the terminal."""
     return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", readable(text)).strip()

@@ -36,12 +36,12 @@ async def connect(kubeconfig: Path | None, context: str | None, *, person: bool 
 
 
 def namespace(kubeconfig: Path | None, context: str | None) -> str:
-    """The context's namespace. Empty if it has none or cannot be read."""
+    """Returns the namespace of this context, or of the current one. Empty if it has none or cannot be read."""
     with suppress(BadKubeconfig):
         content = merged(_paths(kubeconfig)) or {}
-        for each in content.get("contexts", ()):
-            if str(each["name"]) == str(context or content.get("current-context")):
-                return str(each["context"].get("namespace") or "")
+        for entry in content.get("contexts", ()):
+            if str(entry["name"]) == str(context or content.get("current-context")):
+                return str(entry["context"].get("namespace") or "")
     return ""
 
 
@@ -52,32 +52,33 @@ def _paths(kubeconfig: Path | None) -> str:
 def merged(paths: str) -> dict[str, Any] | None:
     """Merges the files, or returns None if none exists. As in kubectl, the first definition of a name wins."""
     files = [Path(os.path.expanduser(path)) for path in paths.split(os.pathsep) if path]
-    found: dict[str, Any] = {}
+    result: dict[str, Any] = {}
     for file in files:
         if not file.exists():
             continue
         try:
             content = read(file)
             for section, key in _SECTIONS.items():
-                known = {each["name"] for each in found.setdefault(section, [])}
-                found[section] += [
-                    {"name": each["name"], key: _anchored(each.get(key) or {}, file.parent)}
-                    for each in content.get(section) or []
-                    if each["name"] not in known
+                known = {entry["name"] for entry in result.setdefault(section, [])}
+                result[section] += [
+                    {"name": entry["name"], key: _anchored(entry.get(key) or {}, file.parent)}
+                    for entry in content.get(section) or []
+                    if entry["name"] not in known
                 ]
             if current := content.get("current-context"):
-                found.setdefault("current-context", current)
+                result.setdefault("current-context", current)
         except (AttributeError, TypeError):
             raise BadKubeconfig(f"the kubeconfig {file} cannot be read: a name, path or plugin is malformed") from None
-    return found or None
+    return result or None
 
 
 def _anchored(fields: dict[str, Any], folder: Path) -> dict[str, Any]:
-    """Resolves file and plugin paths relative to `folder`. A bare command is left for PATH lookup."""
-    found: dict[str, Any] = {
+    """Returns a cluster's or user's fields with their paths resolved against `folder`, where the kubeconfig is."""
+    resolved: dict[str, Any] = {
         key: str(folder / value) if key in _FILES and value else value for key, value in fields.items()
     }
-    plugin = found.get("exec") or {}
-    if os.sep in (command := plugin.get("command") or ""):
-        found["exec"] = {**plugin, "command": str(folder / command)}
-    return found
+    plugin = resolved.get("exec") or {}
+    command = plugin.get("command") or ""
+    if os.sep in command:  # a bare name is looked up in PATH
+        resolved["exec"] = {**plugin, "command": str(folder / command)}
+    return resolved

@@ -50,6 +50,7 @@ async def existing(reach: Reach, cluster: Cluster, ref: OrderRef) -> Object:
 
 
 async def missing(reach: Reach, ref: OrderRef) -> NotDone:
+    """Returns the error for an order that does not exist, with suggestions."""
     where = ref.cluster or f"the {MANAGEMENT} cluster"
     return NotDone(f"there is no {ref.kind} {ref.key} on {where}{did_you_mean(await similar(reach, ref))}")
 

@@ -74,7 +74,7 @@ class Order(Model):
 
     @property
     def cause(self) -> str:
-        """The text `Reason: message`. An order without conditions has only a message."""
+        """Returns `Reason: message`, or only the message if the order has no conditions yet."""
         return f"{self.reason}: {self.message}" if self.reasons else self.message
 
     @property
@@ -89,7 +89,7 @@ class Order(Model):
 
     @property
     def place(self) -> str:
-        """NAMESPACE/NAME, with @CLUSTER on a target cluster."""
+        """Returns NAMESPACE/NAME, with @CLUSTER for an order on a target cluster."""
         return self.ref.workflow_id.partition(":")[2]
 
     def kubectl_name(self, namespace: str) -> str:

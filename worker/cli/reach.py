@@ -60,13 +60,13 @@ def forbidden(error: Exception) -> bool:
     return isinstance(error, ClusterError) and error.status == 403
 
 
-class PeopleSettings(WorkerSettings):
+class CommandLineSettings(WorkerSettings):
     """Accepts all worker settings, so that the command line runs in the worker's pod."""
 
 
-def settings(**flags: str | None) -> PeopleSettings:
-    """Loads settings from the environment, overridden by the given flags. Raises BadSettings."""
-    return load(PeopleSettings, **{name: value for name, value in flags.items() if value is not None})
+def settings(**flags: str | None) -> CommandLineSettings:
+    """Loads the settings from the environment. A flag that is not None overrides its setting. Raises BadSettings."""
+    return load(CommandLineSettings, **{name: value for name, value in flags.items() if value is not None})
 
 
 class Reach:
@@ -79,7 +79,7 @@ class Reach:
     def __init__(
         self,
         registry: Registry | None,
-        settings: PeopleSettings,
+        settings: CommandLineSettings,
         kubeconfig: Path | None,
         context: str | None,
         ui: str = "",

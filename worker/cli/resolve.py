@@ -1,4 +1,7 @@
-"""Turns the words and options of a command into the orders that it acts on. Each function replaces parameters."""
+"""Turns a command's arguments and options into the orders that it acts on.
+
+Each function edits `ctx.params`, which then become the keyword arguments of the command's function.
+"""
 
 from __future__ import annotations
 
@@ -13,87 +16,94 @@ from worker.cli.arguments import MANAGEMENT, OrderName, Selection
 
 
 def one_order(default_kind: str, ctx: Context) -> None:
-    words = ctx.params.pop("words")
-    ctx.params["order"] = _order(ctx, words, ctx.params.pop("namespace"), ctx.params.pop("cluster"), default_kind)
+    """Sets `order`."""
+    args = ctx.params.pop("args")
+    ctx.params["order"] = _order(ctx, args, ctx.params.pop("namespace"), ctx.params.pop("cluster"), default_kind)
 
 
 def order_and_key(ctx: Context) -> None:
-    words = ctx.params["words"]
-    length = 1 if arguments.is_whole_order(words[0]) else 2
-    if len(words) > length + 1:
+    """Sets `order` and `key`, for `credentials`."""
+    args = ctx.params["args"]
+    length = 1 if arguments.is_whole_order(args[0]) else 2
+    if len(args) > length + 1:
         raise click.UsageError("Name one order and at most one key.")
-    ctx.params["words"], ctx.params["key"] = words[:length], "".join(words[length:])
+    ctx.params["args"] = args[:length]
+    ctx.params["key"] = "".join(args[length:])
     one_order("", ctx)
 
 
 def listed(ctx: Context, *, in_context: bool) -> None:
-    """`in_context` limits the list to the namespace of the kubeconfig's context, as in kubectl."""
-    words, kind, files, recursive = map(ctx.params.pop, ("words", "kind", "filename", "recursive"))
-    namespace, cluster = ctx.params["namespace"], None if ctx.params["cluster"] == "all" else ctx.params["cluster"]
-    selection, known = _selection(ctx, "all", in_context=in_context), verbs.kinds(ctx)
-    if files and (words or kind):
+    """Sets `selection`, for `list` and `get`. With `in_context`, the default namespace is the kubeconfig's."""
+    args, kind, files, recursive = map(ctx.params.pop, ("args", "kind", "filename", "recursive"))
+    namespace = ctx.params["namespace"]
+    cluster = None if ctx.params["cluster"] == "all" else ctx.params["cluster"]
+    selection = _selection(ctx, "all", in_context=in_context)
+    known = verbs.kinds(ctx)
+    if files and (args or kind):
         raise click.UsageError("--filename excludes KIND and ORDER.")
     if files:
         orders = _in_files(ctx, files, recursive, namespace, cluster)
-    elif arguments.names_orders(words):
+    elif arguments.names_orders(args):
         orders = [
-            arguments.order(known, each, namespace, cluster, lambda: selection.namespace, any_namespace=True)
-            for each in arguments.each_order(words)
+            arguments.order(known, of_order, namespace, cluster, lambda: selection.namespace, any_namespace=True)
+            for of_order in arguments.each_order(args)
         ]
     else:
-        kinds = arguments.kinds_of(known, arguments.agreed("kind", "".join(words), kind))
+        kinds = arguments.kinds_of(known, arguments.agreed("kind", "".join(args), kind))
         ctx.params["selection"] = selection._replace(kinds=kinds)
         return
-    places = {(each.namespace, each.cluster) for each in orders}
+    places = {(order.namespace, order.cluster) for order in orders}
     if len(places) > 1:
         raise click.UsageError("The orders are in different namespaces or clusters. List them one place at a time.")
     ctx.params["selection"] = selection._replace(
-        kinds=frozenset(each.kind for each in orders),
-        names=frozenset((each.kind, each.name) for each in orders),
+        kinds=frozenset(order.kind for order in orders),
+        names=frozenset((order.kind, order.name) for order in orders),
         namespace=orders[0].namespace,
         cluster=orders[0].cluster or selection.cluster,
     )
 
 
 def awaited(ctx: Context) -> None:
-    """`named` becomes one order, a list of orders, or a selection."""
-    words, files, recursive, everything = map(ctx.params.pop, ("words", "filename", "recursive", "everything"))
+    """Sets `named` to one order, a list of orders or a selection, for `wait`."""
+    args, files, recursive, everything = map(ctx.params.pop, ("args", "filename", "recursive", "everything"))
     namespace, cluster, is_everywhere = map(ctx.params.get, ("namespace", "cluster", "all_namespaces"))
     selection = _selection(ctx, MANAGEMENT, in_context=True)
     selects = everything or is_everywhere or selection.labels or selection.plane
-    if files and (words or selects):
+    if files and (args or selects):
         raise click.UsageError("--filename excludes ORDER, --all, --all-namespaces, --selector and --plane.")
     if files:
         ctx.params["named"] = _in_files(ctx, files, recursive, namespace, cluster)
     elif selects:
-        if arguments.names_orders(words):
+        if arguments.names_orders(args):
             raise click.UsageError("--all, --all-namespaces, --selector and --plane take kinds, and no names.")
         if not (selection.namespace or is_everywhere):
             raise click.UsageError("The orders lack the namespace. Add -n NAMESPACE, or -A for all namespaces.")
-        ctx.params["named"] = selection._replace(kinds=arguments.kinds_of(verbs.kinds(ctx), "".join(words)))
-    elif words:
-        orders = [_order(ctx, each, namespace, cluster) for each in arguments.each_order(words)]
+        ctx.params["named"] = selection._replace(kinds=arguments.kinds_of(verbs.kinds(ctx), "".join(args)))
+    elif args:
+        orders = [_order(ctx, of_order, namespace, cluster) for of_order in arguments.each_order(args)]
         ctx.params["named"] = orders if len(orders) > 1 else orders[0]
     else:
         raise click.UsageError("Name an ORDER, a file with -f, or all orders of a namespace with --all.")
 
 
 def tenant(ctx: Context) -> None:
+    """Sets `namespace` and `cluster`, for `revoke`."""
     typed = ctx.params.pop("tenant")
     namespace, _, cluster = typed.partition("@")
     cluster = arguments.agreed("cluster", cluster, ctx.params["cluster"])
-    # An empty variable in a script must not select the management cluster.
-    if not namespace or (not cluster and (typed != namespace or ctx.params["cluster"] is not None)):
+    # An empty variable in a script, as in `shop@$CLUSTER`, must not select the management cluster.
+    meant_a_cluster = "@" in typed or ctx.params["cluster"] is not None
+    if not namespace or (meant_a_cluster and not cluster):
         raise click.UsageError("The name of the namespace or of the cluster is empty.")
     ctx.params["namespace"] = arguments.namespace(namespace)
     ctx.params["cluster"] = "" if cluster == MANAGEMENT else cluster
 
 
 def _order(
-    ctx: Context, words: Sequence[str], namespace: str | None, cluster: str | None, default_kind: str = ""
+    ctx: Context, args: Sequence[str], namespace: str | None, cluster: str | None, default_kind: str = ""
 ) -> OrderName:
     default = partial(verbs.context_namespace, ctx)
-    return arguments.order(verbs.kinds(ctx), words, namespace, cluster, default, default_kind)
+    return arguments.order(verbs.kinds(ctx), args, namespace, cluster, default, default_kind)
 
 
 def _selection(ctx: Context, default_cluster: str, *, in_context: bool) -> Selection:
@@ -116,7 +126,7 @@ def _in_files(
 
     default = namespace or verbs.context_namespace(ctx)
     orders = []
-    for each in files.orders(verbs.kinds(ctx), paths, recursive=recursive):
-        place = f"{each.namespace}/{each.name}" if each.namespace else each.name
-        orders.append(arguments.order(verbs.kinds(ctx), (each.kind, place), namespace, cluster, lambda: default))
+    for declared in files.orders(verbs.kinds(ctx), paths, recursive=recursive):
+        place = f"{declared.namespace}/{declared.name}" if declared.namespace else declared.name
+        orders.append(arguments.order(verbs.kinds(ctx), (declared.kind, place), namespace, cluster, lambda: default))
     return orders

@@ -22,21 +22,21 @@ _GROUPS = ("plane", "openbao")
 
 
 def kinds(ctx: Context) -> Sequence[Kind]:
-    """The kinds of this invocation: those of `main(obj=registry)`, or the product's own."""
+    """Returns the kinds of order: the product's own, or those of a registry that was passed as `main(obj=registry)`."""
     return list(ctx.obj.resources.values()) if ctx.obj else arguments.KINDS
 
 
-def _run(name: str, ctx: Context, given: dict[str, Any]) -> Any:
+def _run(name: str, ctx: Context, params: dict[str, Any]) -> Any:
     gc.disable()  # imports leave no garbage, so collecting would only delay them
     try:
         from worker.cli import commands
     finally:
         gc.freeze()
         gc.enable()
-    return commands.run(name, ctx.obj, given)
+    return commands.run(name, ctx.obj, params)
 
 
-class Group(click.Group):
+class OrderedGroup(click.Group):
     """Lists its commands in the order of their definition, each with its whole first sentence."""
 
     def list_commands(self, ctx: Context) -> list[str]:
@@ -48,19 +48,16 @@ class Group(click.Group):
             formatter.write_dl(rows)
 
 
-class Program(Group):
+class MainGroup(OrderedGroup):
     """Accepts options before the command, as kubectl does, and reports errors in the requested format."""
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        # A usage error is reported before click has parsed `-o json`, `-ojson`, `-Ao json` or `--output=json`.
         ctx.meta["json"] = bool(re.search(r" (-[Aw]*o[ =]?|--output[ =])json ", f" {' '.join(args)} "))
-        args = [re.sub("^(-[no])=(?=.)", r"\1", each) for each in args]
-        flags = tuple(flag for option in (*COMMON, *PLACE, output()) for flag in option.opts)
-        at = 0
-        while at < len(args) and args[at].startswith(flags):
-            at += 2 if args[at] in flags else 1
-        end = at + 2 if args[at:] and args[at] in _GROUPS else at + 1
+        # kubectl reads `-n=shop` as `shop`, and click would read it as `=shop`.
+        args = [re.sub("^(-[no])=(?=.)", r"\1", arg) for arg in args]
         with self._reported(ctx):
-            return super().parse_args(ctx, [*args[at:end], *args[:at], *args[end:]] if at < len(args) else [])
+            return super().parse_args(ctx, _command_first(args))
 
     def invoke(self, ctx: Context) -> Any:
         with self._reported(ctx):
@@ -85,8 +82,20 @@ class Program(Group):
             ctx.exit(130)
 
 
+def _command_first(args: list[str]) -> list[str]:
+    """Turns `-n shop list -o json` into `list -n shop -o json`. Empty if there are only such options."""
+    flags = tuple(flag for option in (*COMMON, *PLACE, output()) for flag in option.opts)
+    start = 0
+    while start < len(args) and args[start].startswith(flags):
+        start += 2 if args[start] in flags else 1  # the value is the next argument, or is attached
+    if start >= len(args):
+        return []
+    end = start + 2 if args[start] in _GROUPS else start + 1
+    return [*args[start:end], *args[:start], *args[end:]]
+
+
 class Verb(click.Command):
-    """A command whose function is in `commands`. `resolve` checks the parameters that depend on each other."""
+    """A command that needs a cluster. `resolve` checks and combines the parameters that depend on each other."""
 
     def __init__(
         self, name: str, text: str, params: Sequence[Parameter], resolve: Callable[[Context], None] = lambda _: None
@@ -105,31 +114,44 @@ class Verb(click.Command):
 
 
 def context_namespace(ctx: Context) -> str:
+    """Returns the namespace of the kubeconfig's context. Empty if it has none."""
     from worker.cli import kubeconfig
 
     return kubeconfig.namespace(ctx.params["kubeconfig"], ctx.params["context"])
 
 
 def complete_kind(ctx: Context, _: Parameter, typed: str) -> list[str]:
-    names = [each.kind for each in kinds(ctx)]
-    short = [word for word, kind in arguments.SHORT_NAMES.items() if kind in names]
-    matches = ([word for word in words if word.startswith(typed)] for words in (map(str.lower, names), names, short))
-    return next(filter(None, matches), [])
+    """Completes a kind in one spelling only, so that the shell does not offer each kind three times."""
+    names = [kind.kind for kind in kinds(ctx)]
+    short_names = [short for short, name in arguments.SHORT_NAMES.items() if name in names]
+    for spellings in ([name.lower() for name in names], names, short_names):
+        if matches := [spelling for spelling in spellings if spelling.startswith(typed)]:
+            return matches
+    return []
 
 
 def complete_order(ctx: Context, param: Parameter, typed: str) -> list[str]:
-    """Completes the kind, and after it the names on the cluster."""
-    words = ctx.params.get("words") or ()
-    if not words and "/" not in typed:
+    """Completes the kind, and after it the names of the orders that the cluster has."""
+    earlier = ctx.params.get("args") or ()
+    if len(earlier) > 1:
+        return []
+    if earlier:  # ksuser ow<Tab>
+        candidates = _order_names(ctx, earlier[0])
+    elif "/" in typed:  # ksuser/ow<Tab>
+        kind = typed.partition("/")[0]
+        candidates = [f"{kind}/{name}" for name in _order_names(ctx, kind)]
+    else:
         return complete_kind(ctx, param, typed)
-    word = words[0] if words else typed.partition("/")[0]
+    return [candidate for candidate in candidates if candidate.startswith(typed)]
+
+
+def _order_names(ctx: Context, kind: str) -> list[str]:
+    """Returns the names of the kind's orders. Empty after any error, because a completion cannot show one."""
     with suppress(click.ClickException):
-        if len(words) < 2:
-            given = {key: ctx.params[key] for key in ("kubeconfig", "context", "cluster")}
-            given["kind"] = arguments.kind(kinds(ctx), word)
-            given["namespace"] = ctx.params["namespace"] or context_namespace(ctx)
-            found = (name if words else f"{word}/{name}" for name in _run("names", ctx, given))
-            return [each for each in found if each.startswith(typed)]
+        params = {key: ctx.params[key] for key in ("kubeconfig", "context", "cluster")}
+        params["kind"] = arguments.kind(kinds(ctx), kind)
+        params["namespace"] = ctx.params["namespace"] or context_namespace(ctx)
+        return list(_run("names", ctx, params))
     return []
 
 

@@ -77,15 +77,15 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     await _order(console, here, whole)
     await proofs.whole_service(console, here)
     console.print(f"  {await bus.round_trip(here)}" if has_broker else rabbitmq.SKIPPED)
-    every = (*PROJECTS, SERVICE, *TENANT, PEOPLE, *DATABASES, *whole)
+    all_samples = (*PROJECTS, SERVICE, *TENANT, PEOPLE, *DATABASES, *whole)
     if once:
-        await _take_back(console, here, every)
+        await _take_back(console, here, all_samples)
         await stack.down(instance)
         console.print("\nEverything is down again.")
         return
     _next_steps(console, here)
     try:
-        await _follow(console, here, every, for_ever=True)
+        await _follow(console, here, all_samples, for_ever=True)
     except asyncio.CancelledError:
         console.print(f"\nThe stack stays up until `{_make(here, 'down')}`.")
     except PartError:
@@ -151,11 +151,11 @@ async def _children_left(here: Stack) -> list[str]:
     resources += ["databases.k8s.mariadb.com", "vaultdynamicsecrets.generators.external-secrets.io"]
     resources += [f"{kind}.rabbitmq.com" for kind in ("vhosts", "users", "permissions")]
     return [
-        f"{resource} {one['metadata']['namespace']}/{one['metadata']['name']}"
+        f"{resource} {raw['metadata']['namespace']}/{raw['metadata']['name']}"
         for resource in resources
         for namespace in NAMESPACES
-        for one in await kube.items(here, "management", resource, namespace)
-        if any(label.startswith(MARKS) for label in one["metadata"].get("labels") or {})
+        for raw in await kube.items(here, "management", resource, namespace)
+        if any(label.startswith(MARKS) for label in raw["metadata"].get("labels") or {})
     ]
 
 
@@ -173,8 +173,8 @@ def _next_steps(console: Console, here: Stack) -> None:
     instance = "" if here.instance == stack.DEFAULT else f" --instance {here.instance}"
     if ui := stack.environment(here).get("TEMPORAL_UI"):
         # The workflow of an order that is not Ready is Running too, so only a query shows the difference.
-        for title, ready in (("that are not Ready", "false"), ("that are Ready", "true")):
-            query = quote(f'ExecutionStatus="Running" AND OrderReady={ready}')
+        for title, ready in (("that are not Ready", "False"), ("that are Ready", "True")):
+            query = quote(f'ExecutionStatus="Running" AND OrderReady="{ready}"')
             console.print(f"\nThe orders {title}, in the Temporal UI:\n")
             console.print(f"  {ui}/namespaces/default/workflows?query={query}", soft_wrap=True)
     console.print("\nIn another terminal, and then go on with docs/tutorials/tenant.md:\n")

@@ -195,7 +195,7 @@ async def secrets_left(here: Stack) -> list[str]:
         place = f"kv-v2/metadata/openstack/keystone/{SERVICE.namespace}/{SERVICE.name}/service-accounts/credentials"
         tenants = f"kv-v2/metadata/openstack/keystone/{USER.body['spec']['controlPlaneRef']['namespace']}"
         folders = (bao.list(tenants) or {}).get("data", {}).get("keys", [])
-        left += [f"OpenBao entry {tenants}/{each}" for each in folders if each.startswith((USER.name, CREDENTIAL.name))]
+        left += [f"OpenBao entry {tenants}/{name}" for name in folders if name.startswith((USER.name, CREDENTIAL.name))]
         return left + ([f"OpenBao entry {place}"] if bao.read(place) else [])
 
     return await asyncio.to_thread(work)
@@ -210,9 +210,9 @@ async def delivered(here: Stack, sample: Sample) -> dict[str, str]:
 async def _refresh(here: Stack, sample: Sample) -> None:
     """Forces a refresh by changing an annotation on the ExternalSecret."""
     externals = "externalsecrets.external-secrets.io"
-    for one in await kube.items(here, "management", externals, sample.body["spec"]["controlPlaneRef"]["namespace"]):
-        if (one["metadata"].get("labels") or {}).get("c5c3.io/mariadbdatabase-name") == sample.name:
-            meta = one["metadata"]
+    for raw in await kube.items(here, "management", externals, sample.body["spec"]["controlPlaneRef"]["namespace"]):
+        if (raw["metadata"].get("labels") or {}).get("c5c3.io/mariadbdatabase-name") == sample.name:
+            meta = raw["metadata"]
             mark = {"metadata": {"annotations": {"force-sync": secrets.token_hex(4)}}}
             await kube.patch(here, "management", externals, meta["namespace"], meta["name"], mark)
 

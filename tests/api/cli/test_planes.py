@@ -11,7 +11,7 @@ from tests.api.cli.test_verbs import cli
 from tests.support.command_line import Output
 from tests.support.world import TARGET, World
 from worker.cli.doctor import planes
-from worker.cli.doctor.check import Check, State
+from worker.cli.doctor.check import Check, CheckState
 from worker.cli.plane.consents import Consents
 from workflows.api.controlplane import MOST_NAMESPACES
 from workflows.api.kinds import CONTROL_PLANE, SECRET
@@ -132,13 +132,13 @@ async def test_the_doctor_reports_a_bundle_that_no_environment_holds(world: Worl
     await world.plane(external=True, services={"keystone": {"mode": "External", "external": external}})
     data = {"all": b64encode(b"x" * kibibytes * 1024).decode()}
     await world.admin.create(SECRET, {"metadata": {"name": "ca", "namespace": world.plane_ns}, "data": data})
-    assert [check.state for check in await examined(world) if "CA bundle" in check.text] == [State.FAIL] * failures
+    assert [check.state for check in await examined(world) if "CA bundle" in check.text] == [CheckState.FAIL] * failures
 
 
 async def test_the_doctor_expects_no_admin_of_a_plane_without_a_keystone(world: World) -> None:
     for name, part in (("bus", "messaging"), ("dbs", "database")):
         spec = {"openStackRelease": "2025.2", "infrastructure": {part: {"clusterRef": {"name": name}}}}
         await world.admin.create(CONTROL_PLANE, {"metadata": {"name": name, "namespace": world.plane_ns}, "spec": spec})
-    failed = [check for check in await examined(world) if check.state is State.FAIL]
+    failed = [check for check in await examined(world) if check.state is CheckState.FAIL]
     assert [check for check in failed if "/bus:" in check.text or "AdminCredentialReady" in check.text] == []
     assert [check for check in failed if "DBCredentialsReady" in check.text and "planes.serve" in check.remedy]

@@ -18,7 +18,7 @@ from tests.support.waiting import until
 from tests.support.world import World
 from worker.cli.explain import report as explain
 from worker.cli.explain import runs
-from worker.cli.reach import PeopleSettings, Reach
+from worker.cli.reach import CommandLineSettings, Reach
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL as CREDENTIAL
 from workflows.api.requests import RESYNC_REQUESTED, ROTATE_NOW
 from workflows.reconcile.order import OrderRef
@@ -98,7 +98,7 @@ async def test_explain_shows_only_a_run_that_has_read_this_order(world: World) -
             run = await client.start_workflow(ref.kind, id=ref.workflow_id, task_queue=queue)
             await until(lambda: runs.run_of(client, ref.workflow_id), lambda found: bool(found and found.order_uids))
             for named in (set(), {"temporal_address"}):
-                settings = PeopleSettings.model_construct(named, temporal_address=address)
+                settings = CommandLineSettings.model_construct(named, temporal_address=address)
                 async with Reach(REGISTRY, settings, login, None) as reach:
                     found = await explain.explained(reach, ref)
                 assert (found.run is not None, found.unserved) == (is_shown, False)

@@ -30,7 +30,7 @@ from tests.support.waiting import until
 from tests.support.world import REGISTRATIONS, TARGET, World
 from worker.cli.__main__ import main
 from worker.cli.explain import report as explain
-from worker.cli.reach import PeopleSettings, Reach
+from worker.cli.reach import CommandLineSettings, Reach
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -218,7 +218,7 @@ async def test_a_service_owner_gets_at_most_one_line_about_hidden_parts(world: W
     assert ref.workflow_id in (await cli(world, f"pause {ref.workflow_id}s", login)).err.partition("Did you mean")[2]
     with closed_port() as address:
         for given, notes in (({"temporal_address"}, 1), (set(), 0)):
-            settings = PeopleSettings.model_construct(given, temporal_address=address)
+            settings = CommandLineSettings.model_construct(given, temporal_address=address)
             async with Reach(REGISTRY, settings, login, None) as reach:
                 found = await explain.explained(reach, ref)
             assert (found.failed, len(found.problems)) == ((), notes)

@@ -11,26 +11,26 @@ import pytest
 from tests.support.stack.stage import until
 from tests.support.worker.program import free_port
 from worker.cli.doctor import stores, versions
-from worker.cli.doctor.check import State
+from worker.cli.doctor.check import CheckState
 
 
 @pytest.mark.parametrize(
     ("version", "state", "words"),
     [
-        ("2.5.0", State.WARN, "is older"),
-        ("2.6.1", State.WARN, "is older"),
-        ("2.6.2", State.OK, "is supported"),
-        ("v2.7-pre1", State.OK, "is supported"),
-        ("v2.7.99+vendor.1", State.OK, "is supported"),
-        ("2.8.0", State.WARN, "is newer"),
-        ("2.10.0", State.WARN, "is newer"),
+        ("2.5.0", CheckState.WARN, "is older"),
+        ("2.6.1", CheckState.WARN, "is older"),
+        ("2.6.2", CheckState.OK, "is supported"),
+        ("v2.7-pre1", CheckState.OK, "is supported"),
+        ("v2.7.99+vendor.1", CheckState.OK, "is supported"),
+        ("2.8.0", CheckState.WARN, "is newer"),
+        ("2.10.0", CheckState.WARN, "is newer"),
     ],
 )
-def test_a_version_is_compared_by_its_numbers(version: str, state: State, words: str) -> None:
+def test_a_version_is_compared_by_its_numbers(version: str, state: CheckState, words: str) -> None:
     (check,) = versions.OPENBAO.checks(version, "server")
     assert check.state is state
     assert words in check.text
-    assert ("2.6.2 to 2.7" in check.remedy) == (state is State.WARN)
+    assert ("2.6.2 to 2.7" in check.remedy) == (state is CheckState.WARN)
 
 
 @pytest.mark.parametrize("text", ["", "latest", "commit-ae54590", "1234567", "v2"])

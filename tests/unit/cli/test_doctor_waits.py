@@ -11,6 +11,7 @@ from workflows.api.requests import ROTATE
 from workflows.registry import REGISTRY
 from workflows.run.state import Rotated
 
+FROZEN = "these orders lack their plane's consent and are frozen, so nothing is created, rotated or repaired:"
 REFUSED = 'Get "https://keystone/v3/users/1": dial tcp 10.0.0.1:5000: connect: connection refused'
 
 
@@ -35,6 +36,8 @@ def warnings(*, declared=1, request="", reason="WaitingForUser", message=""):
         ({"message": "but got 503 instead"}, "Keystone does not answer K-ORC's requests for"),
         ({"message": "but got 400 instead"}, ""),
         ({"message": REFUSED, "reason": "UserError"}, ""),
+        ({"reason": "NamespaceNotAssigned"}, FROZEN),
+        ({"reason": "AccessRevoked"}, ""),
     ],
 )
 def test_the_doctor_warns(state, warning):

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from tests.unit.cli.test_words import order
 from worker.cli import show
-from worker.cli.listing import listing
+from worker.cli.listing import listing, watch
 
 
 @pytest.mark.parametrize("width", range(60, 200, 10))
@@ -42,3 +42,13 @@ def test_no_command_or_name_is_broken_across_lines(text: str, whole: str, width:
     assert [line for line in lines if whole in line]
     assert [line for line in lines if len(line) > width and whole not in line] == []
     assert out.getvalue().split() == ["CredentialReady", "False", *text.format(whole).split()]
+
+
+def test_a_watch_that_begins_without_orders_fits_the_later_ones(monkeypatch, capsys) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    printer = watch.EventPrinter([], "text", "")
+    for _ in range(2):
+        printer.show(watch.OrderEvent(type="ADDED", order=order()))
+    lines = capsys.readouterr().out.splitlines()
+    assert max(map(len, lines)) <= 80
+    assert sum(line.startswith("KIND") for line in lines) == 2

@@ -29,7 +29,7 @@ _POLL_SECONDS = 0.3
 
 
 class Subject:
-    """One order, as it was read last.
+    """The order that a command acts on, as it was read last.
 
     gone  it was deleted meanwhile, and `raw` is its last state
     """
@@ -71,7 +71,7 @@ class Subject:
 
     @property
     def is_withdrawn(self) -> bool:
-        """True if a tool has removed the request, or has put an earlier one back, before a worker answered."""
+        """True if a GitOps tool has removed the request, or put an earlier one back, before a worker answered."""
         return not self.is_answered and self.annotations.get(RESYNC_REQUESTED) in (None, self._handled_before)
 
     async def annotate(self, changes: Mapping[str, str | None]) -> bool:
@@ -92,7 +92,7 @@ class Subject:
         return True
 
     async def request(self, more: Mapping[str, str]) -> bool:
-        """Requests a reconciliation, with more annotations. Returns False as `annotate` does."""
+        """Asks for a reconciliation, and sets `more` annotations too. False after a conflict, as `annotate` is."""
         stamp = datetime.now(UTC).isoformat().replace("+00:00", "Z")
         handled = self.status.get(LAST_RESYNC)
         if not await self.annotate({**more, RESYNC_REQUESTED: stamp}):

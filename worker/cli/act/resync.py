@@ -38,7 +38,7 @@ class Resynced(Model):
 
     @property
     def exit_code(self) -> int:
-        """1 if Keystone differs from the order, or has not answered."""
+        """Returns 1 if Keystone differs from the order or has not answered, and otherwise 0."""
         reasons = {verdict.reason for verdict in self.found.verdicts} if self.found else set()
         return 0 if reasons.isdisjoint({*findings.REASONS, findings.UNCHECKED}) else 1
 

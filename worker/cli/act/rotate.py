@@ -109,7 +109,7 @@ class _Request:
 
     @property
     def obstacle(self) -> str:
-        """What the rotation waits for, from the order's conditions."""
+        """Returns what the rotation waits for, from the order's conditions."""
         if self.is_halted:
             return self.subject.order.cause
         if self._unmet:
@@ -120,7 +120,7 @@ class _Request:
 
     @property
     def _types(self) -> list[str]:
-        """The conditions of the steps that lead to the delivery. A service's catalog has no part in it."""
+        """The conditions of the steps that lead to the delivery. A service's catalog is not among them."""
         types = []
         for step in self.subject.kind.steps:
             if step.after:

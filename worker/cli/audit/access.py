@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from worker.cli.audit.finding import Finding, Problem
+from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
-from worker.cli.audit.keystone import Grant, Held
+from worker.cli.audit.keystone import Grant, KeystoneState
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
+from workflows.api.rotation import live_credential_id
 from workflows.keystone import adoption, korc
 
 Ids = Mapping[tuple[Kind, str], str]
@@ -17,37 +18,43 @@ Ids = Mapping[tuple[Kind, str], str]
 
 
 def findings(
-    plane: ControlPlane, inventory: Inventory, own: Mapping[str, Mapping[str, Owned]], held: Held
-) -> Iterator[Finding]:
-    """`own` has the plane's managed children, by noun and Keystone id."""
-    granted = {Grant.of(row) for row in held.grants}
+    plane: ControlPlane, inventory: Inventory, own: Mapping[str, Mapping[str, Owned]], state: KeystoneState
+) -> Iterator[AuditFinding]:
+    """Yields each role and credential that is missing, not revoked, or granted without an order.
+
+    own  the children of the plane's orders that manage a resource, by noun and Keystone id
+    """
+    granted = {Grant.of(row) for row in state.grants}
     children = inventory.of_plane(plane)
-    yield from _ordered_roles(children, granted, inventory, held)
-    yield from _ordered_credentials(children, inventory, held)
+    yield from _ordered_roles(children, granted, inventory, state)
+    yield from _ordered_credentials(children, inventory, state)
     mistaken = _mistaken_grants(plane, inventory, granted)
-    yield from (_inherited(owned, grant, held) for grant, owned in mistaken.items())
+    yield from (_inherited(owned, grant, state) for grant, owned in mistaken.items())
     for grant in granted - ordered_grants(inventory.children) - mistaken.keys():
-        yield from _unordered_role(grant, own, held)
-    yield from _unordered_logins(own["user"], inventory.children, held)
+        yield from _unordered_role(grant, own, state)
+    yield from _unordered_logins(own["user"], inventory.children, state)
 
 
 def ordered_grants(children: Sequence[Owned]) -> set[Grant]:
-    return {_grant_of(each) for each in children if each.child.kind == kinds.KORC_ROLE_ASSIGNMENT}
+    return {_grant_of(owned) for owned in children if owned.child.kind == kinds.KORC_ROLE_ASSIGNMENT}
 
 
 def users_of(some: Sequence[Owned], children: Sequence[Owned]) -> set[str]:
-    """The ids of the users among `some` of the children, and of the users of their application credentials."""
+    """Returns the ids of the users among `some`, and of the users of the application credentials among `some`.
+
+    children  all children, in which the user of a credential is looked up
+    """
     ids = _ids(children)
-    users = {each.child.status.id for each in some if each.child.kind == kinds.KORC_USER}
-    return users | {_user_of(each, ids) for each in some if each.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
+    users = {owned.child.status.id for owned in some if owned.child.kind == kinds.KORC_USER}
+    return users | {_user_of(owned, ids) for owned in some if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
 
 
-def not_revoked(owned: Owned, text: str, remedy: str) -> Finding:
+def not_revoked(owned: Owned, text: str, remedy: str) -> AuditFinding:
     return owned.finding(Problem.NOT_REVOKED, f"{text}, although the namespace's access is revoked", remedy)
 
 
 def _ids(children: Sequence[Owned]) -> Ids:
-    return {(each.child.kind, each.child.metadata.name): each.child.status.id for each in children}
+    return {(owned.child.kind, owned.child.metadata.name): owned.child.status.id for owned in children}
 
 
 def _user_of(credential: Owned, ids: Ids) -> str:
@@ -56,7 +63,7 @@ def _user_of(credential: Owned, ids: Ids) -> str:
 
 
 def _grant_of(assignment: Owned) -> Grant:
-    """As K-ORC reports it. A child from CobaltCore may have a role on a domain."""
+    """Returns the grant that K-ORC reports for a RoleAssignment. One that CobaltCore made may be on a domain."""
     reported = assignment.child.status.resource
     actor = "group" if reported.get("groupID") else "user"
     scope = "domain" if reported.get("domainID") else "project"
@@ -65,13 +72,13 @@ def _grant_of(assignment: Owned) -> Grant:
     )
 
 
-def _role_and_place(grant: Grant, held: Held) -> str:
-    place = "the system" if grant.scope == "system" else f"{grant.scope} {held.name(grant.scope, grant.scope_id)!r}"
-    return f"the role {held.name('role', grant.role_id)!r} on {place}"
+def _role_and_place(grant: Grant, state: KeystoneState) -> str:
+    place = "the system" if grant.scope == "system" else f"{grant.scope} {state.name(grant.scope, grant.scope_id)!r}"
+    return f"the role {state.name('role', grant.role_id)!r} on {place}"
 
 
-def _actor(grant: Grant, held: Held) -> str:
-    return f"{grant.actor} {held.name(grant.actor, grant.actor_id)!r}"
+def _actor(grant: Grant, state: KeystoneState) -> str:
+    return f"{grant.actor} {state.name(grant.actor, grant.actor_id)!r}"
 
 
 def _command(verb: str, grant: Grant) -> str:
@@ -82,38 +89,40 @@ def _command(verb: str, grant: Grant) -> str:
 
 
 def _ordered_roles(
-    children: Sequence[Owned], granted: set[Grant], inventory: Inventory, held: Held
-) -> Iterator[Finding]:
+    children: Sequence[Owned], granted: set[Grant], inventory: Inventory, state: KeystoneState
+) -> Iterator[AuditFinding]:
     for owned in children:
         if owned.child.kind != kinds.KORC_ROLE_ASSIGNMENT or owned.child.spec.get("import"):
             continue
         grant = _grant_of(owned)
         if lockout := inventory.lockout_of(owned.order):
             if grant in granted and not lockout.undo:
-                text = f"{_actor(grant, held)} has {_role_and_place(grant, held)}"
+                text = f"{_actor(grant, state)} has {_role_and_place(grant, state)}"
                 yield not_revoked(owned, text, _command("remove", grant))
             continue
         if grant in granted or not korc.up_to_date(owned.child):
             continue
-        lost_user = grant.actor == "user" and grant.actor_id not in held.rows["user"]
-        if lost_user or grant.scope_id not in held.rows["project"]:
+        lost_user = grant.actor == "user" and grant.actor_id not in state.rows["user"]
+        if lost_user or grant.scope_id not in state.rows["project"]:
             continue  # the missing user or project is the finding
-        if held.is_gone(grant.actor, grant.actor_id) or held.is_gone("role", grant.role_id):
-            text = f"{_actor(grant, held)} or {_role_and_place(grant, held)} is not in Keystone"
+        if state.is_gone(grant.actor, grant.actor_id) or state.is_gone("role", grant.role_id):
+            text = f"{_actor(grant, state)} or {_role_and_place(grant, state)} is not in Keystone"
             remedy = f"c5c3-orders resync {owned.ref.workflow_id} names which of them, and the next steps."
         else:
-            text = f"{_actor(grant, held)} lacks {_role_and_place(grant, held)}"
+            text = f"{_actor(grant, state)} lacks {_role_and_place(grant, state)}"
             remedy = _command("add", grant)
         yield owned.finding(Problem.MISSING, text, remedy, confirmable=True)
 
 
-def _ordered_credentials(children: Sequence[Owned], inventory: Inventory, held: Held) -> Iterator[Finding]:
+def _ordered_credentials(
+    children: Sequence[Owned], inventory: Inventory, state: KeystoneState
+) -> Iterator[AuditFinding]:
     ids = _ids(children)
     for owned in children:
         child = owned.child
         if child.kind != kinds.KORC_APPLICATION_CREDENTIAL or not child.status.id or owned.order is None:
             continue
-        rows = held.credentials.get(_user_of(owned, ids))
+        rows = state.credentials.get(_user_of(owned, ids))
         if rows is None:
             continue  # its user is missing, or was not read
         exists = any(row["id"] == child.status.id for row in rows)
@@ -123,15 +132,14 @@ def _ordered_credentials(children: Sequence[Owned], inventory: Inventory, held: 
                 remedy = f"Its deletion has not ended: c5c3-orders explain {owned.ref.workflow_id}"
                 yield not_revoked(owned, f"{named} is in Keystone", remedy)
             continue
-        status = owned.order.status
-        live = ((status.get("account") or {}).get("applicationCredential") or status).get("credentialID")
+        live = live_credential_id(owned.order.status)
         if not exists and child.status.id == live:  # an earlier generation is not needed any more
             remedy = f"c5c3-orders rotate --now {owned.ref.workflow_id}"
             yield owned.finding(Problem.MISSING, f"{named} is not in Keystone", remedy, confirmable=True)
 
 
 def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Grant]) -> dict[Grant, Owned]:
-    """The inherited grants that K-ORC takes for ordered ones. `workflows.keystone.inherited_role` has the effects."""
+    """Returns the inherited grants that K-ORC takes for ordered ones. See `workflows.keystone.inherited_role`."""
     # Children in deletion count too, because such a grant blocks their deletion.
     children = [owned for owned in inventory.children if owned.order and owned.order.control_plane == plane.key]
     ids = _ids(children)
@@ -140,7 +148,8 @@ def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Gra
         declared = owned.child.spec.get("resource")
         if owned.child.kind != kinds.KORC_ROLE_ASSIGNMENT or not declared:
             continue
-        actor, kind = ("group", kinds.KORC_KEYSTONE_GROUP) if "groupRef" in declared else ("user", kinds.KORC_USER)
+        actor = "group" if "groupRef" in declared else "user"
+        kind = kinds.KORC_KEYSTONE_GROUP if actor == "group" else kinds.KORC_USER
         # The references are resolved here, because K-ORC drops the ids from the status once it has two matches.
         grant = Grant(
             role_id=ids.get((kinds.KORC_ROLE, declared.get("roleRef", "")), ""),
@@ -155,39 +164,43 @@ def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Gra
     return mistaken
 
 
-def _inherited(owned: Owned, grant: Grant, held: Held) -> Finding:
+def _inherited(owned: Owned, grant: Grant, state: KeystoneState) -> AuditFinding:
     text = (
-        f"{_actor(grant, held)} has {_role_and_place(grant, held)} as an inherited grant. K-ORC takes it for the"
+        f"{_actor(grant, state)} has {_role_and_place(grant, state)} as an inherited grant. K-ORC takes it for the"
         " ordered role, and can neither grant nor revoke that role"
     )
     return owned.finding(Problem.INHERITED, text, _command("remove", grant))
 
 
-def _unordered_role(grant: Grant, own: Mapping[str, Mapping[str, Owned]], held: Held) -> Iterator[Finding]:
-    """A role of an ordered user, or on an ordered project."""
+def _unordered_role(
+    grant: Grant, own: Mapping[str, Mapping[str, Owned]], state: KeystoneState
+) -> Iterator[AuditFinding]:
+    """Reports a grant that no order has, if it is to an ordered user or on an ordered project."""
     owned = own["user"].get(grant.actor_id) or own["project"].get(grant.scope_id)
-    if owned is None or held.is_gone(grant.scope, grant.scope_id):  # Keystone may keep the row of a deleted project
+    if owned is None or state.is_gone(grant.scope, grant.scope_id):  # Keystone may keep the row of a deleted project
         return
-    text = f"{_actor(grant, held)} has {_role_and_place(grant, held)}"
+    text = f"{_actor(grant, state)} has {_role_and_place(grant, state)}"
     yield owned.finding(Problem.UNORDERED, text, _command("remove", grant))
 
 
-def _unordered_logins(users: Mapping[str, Owned], children: Sequence[Owned], held: Held) -> Iterator[Finding]:
-    """The groups, credentials and trusts of ordered users. A new password ends none of them."""
-    ordered = {each.child.status.id for each in children if each.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
+def _unordered_logins(
+    users: Mapping[str, Owned], children: Sequence[Owned], state: KeystoneState
+) -> Iterator[AuditFinding]:
+    """Reports the groups, credentials and trusts of ordered users that no order has. A new password ends none."""
+    ordered = {child.child.status.id for child in children if child.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
     for id_, owned in users.items():
         named = f"user {adoption.name_of(owned.child)!r}"
-        for group in held.groups.get(id_, ()):
+        for group in state.groups.get(id_, ()):
             text = f"{named} is a member of group {group['name']!r}"
             yield owned.finding(Problem.UNORDERED, text, f"openstack group remove user {group['id']} {id_}")
-        for row in held.credentials.get(id_, ()):
+        for row in state.credentials.get(id_, ()):
             if row["id"] not in ordered:
                 text = f"{named} has the application credential {row['name']!r}"
                 remedy = f"With that user's login: openstack application credential delete {row['id']}"
                 yield owned.finding(Problem.UNORDERED, text, remedy)
-        for row in held.trusts.get(id_, ()):
-            text = f"{named} has given the trust {row['id']} to user {held.name('user', row['trustee_user_id'])!r}"
+        for row in state.trusts.get(id_, ()):
+            text = f"{named} has given the trust {row['id']} to user {state.name('user', row['trustee_user_id'])!r}"
             yield owned.finding(Problem.UNORDERED, text, f"openstack trust delete {row['id']}")
-        for credential in held.ec2.get(id_, ()):
+        for credential in state.ec2.get(id_, ()):
             text = f"{named} has the EC2 credential {credential}"
             yield owned.finding(Problem.UNORDERED, text, f"openstack credential delete {credential}")

@@ -14,11 +14,11 @@ from rich.console import Console
 
 from activities.clients.kube.clusters import Clusters
 from worker.cli import show
-from worker.cli.audit import compare, inventory, keystone, openbao, resync
-from worker.cli.audit.finding import Audited, Compared, Finding, Problem
-from worker.cli.audit.inventory import Inventory
+from worker.cli.audit import compare, keystone, openbao, resync
+from worker.cli.audit.finding import Audited, AuditFinding, Compared, Problem
+from worker.cli.audit.inventory import Inventory, labelled_as, read_inventory
 from worker.cli.doctor import leftovers
-from worker.cli.doctor.check import State
+from worker.cli.doctor.check import CheckState
 from worker.cli.errors import NotDone, complain
 from worker.cli.plane import config, stored
 from worker.cli.plane.config import AdminCloud
@@ -35,7 +35,7 @@ _CHILDREN = "children"
 _OPENBAO = "OpenBao"
 
 Results = dict[str, Compared]
-"""By comparison: `_CHILDREN`, `_OPENBAO`, or a plane's key for its Keystone."""
+"""The results by the comparison's name: `_CHILDREN`, `_OPENBAO`, or a plane's NAMESPACE/NAME for its Keystone."""
 
 
 async def run(reach: Reach, *, plane: str | None, os_cloud: str | None, with_resync: bool, output: str) -> int:
@@ -48,32 +48,35 @@ async def run(reach: Reach, *, plane: str | None, os_cloud: str | None, with_res
 
 
 async def audited(reach: Reach, plane: str | None, os_cloud: str | None, *, with_resync: bool = False) -> Audited:
-    """`plane` is NAME or NAMESPACE/NAME, and None for all. Without `os_cloud`, each plane's own login is used."""
+    """Compares Keystone and OpenBao with the orders, and returns the differences.
+
+    plane     NAME or NAMESPACE/NAME, and None for all
+    os_cloud  an admin's cloud in clouds.yaml, and None for each plane's own login
+    """
     cloud = config.load(os_cloud) if os_cloud else None
     clusters = await reach.clusters()
-    registry = Registry(*(each for each in reach.registry.workflows if each.kind.removal))
-    shared_types = reach.settings.shared_service_types.replace(",", " ").split()
-    audit = _Audit(clusters, registry, plane, cloud, shared_types)
+    registry = Registry(*(workflow for workflow in reach.registry.workflows if workflow.kind.removal))
+    audit = _Audit(clusters, registry, plane, cloud, reach.settings.shared_types)
     try:
-        found, results = await audit.run()
+        inventory, results = await audit.run()
     except NotDone:
         raise
     except Exception as error:
         return Audited(clean=False, complete=False, orders=0, errors=(f"nothing was compared: {cause(error)}",))
 
     findings = {finding for result in results.values() for finding in result.findings}
-    errors = [each.sentence for each in found.unread]
+    errors = [failure.sentence for failure in inventory.unread]
     errors += [error for result in results.values() for error in result.errors]
     resynced: list[str] = []
     if with_resync:
         read_whole = {key for key, result in results.items() if not result.errors}
-        resynced, failures = await resync.request(reach, resync.due(found, findings, read_whole))
+        resynced, failures = await resync.request(reach, resync.due(inventory, findings, read_whole))
         errors += failures
     return Audited(
         clean=not (findings or errors),
         complete=not errors,
-        orders=sum(order.control_plane in results for order in found.orders),
-        findings=tuple(sorted(findings, key=lambda each: (not each.order, each.order, each.text))),
+        orders=sum(order.control_plane in results for order in inventory.orders),
+        findings=tuple(sorted(findings, key=lambda finding: (not finding.order, finding.order, finding.text))),
         errors=tuple(errors),
         skipped=tuple(line for result in results.values() for line in result.skipped),
         resynced=tuple(resynced),
@@ -82,7 +85,7 @@ async def audited(reach: Reach, plane: str | None, os_cloud: str | None, *, with
 
 @dataclass(frozen=True)
 class _Audit:
-    """The comparisons. `plane` and `cloud` are the user's choice."""
+    """One audit. `plane` and `cloud` come from the options --plane and --os-cloud."""
 
     clusters: Clusters
     registry: Registry
@@ -91,36 +94,36 @@ class _Audit:
     shared_types: Collection[str]
 
     async def run(self) -> tuple[Inventory, Results]:
-        """The confirmed results, and the inventory that was read last."""
-        found = await inventory.read(self.clusters, self.registry)
-        first = await _run_all(self._comparisons(found, None))
+        """Returns the inventory that was read last, and the results with the findings that both passes have."""
+        inventory = await read_inventory(self.clusters, self.registry)
+        first = await _run_all(self._comparisons(inventory, None))
         # A refused login has no finding, so it is never repeated.
         doubtful = {name: set(result.findings) for name, result in first.items() if result.findings}
         if not doubtful:
-            return found, first
+            return inventory, first
 
-        del found  # two inventories would double the memory
+        del inventory  # two inventories would double the memory
         await asyncio.sleep(CONFIRM_SECONDS)
-        found = await inventory.read(self.clusters, self.registry)
+        inventory = await read_inventory(self.clusters, self.registry)
         suspects = {finding.order for findings in doubtful.values() for finding in findings}
-        comparisons = self._comparisons(found, suspects)
-        second = await _run_all({name: each for name, each in comparisons.items() if name in doubtful})
+        comparisons = self._comparisons(inventory, suspects)
+        second = await _run_all({name: comparison for name, comparison in comparisons.items() if name in doubtful})
         for name, earlier in doubtful.items():
             again = second.get(name, Compared())  # a plane may have been deleted
             first[name].findings = [finding for finding in again.findings if finding in earlier]
             first[name].errors += [error for error in again.errors if error not in first[name].errors]
-        return found, first
+        return inventory, first
 
     def _comparisons(
-        self, found: Inventory, suspects: Collection[str] | None
+        self, inventory: Inventory, suspects: Collection[str] | None
     ) -> dict[str, Callable[[], Awaitable[Compared]]]:
-        planes = _selected(found.planes, self.plane, one=self.cloud is not None)
+        planes = _selected(inventory.planes, self.plane, one=self.cloud is not None)
         in_turn = asyncio.Lock()  # planes may share a Keystone
 
         async def in_keystone(plane: ControlPlane) -> Compared:
             async with in_turn:
                 try:
-                    result = await self._in_keystone(plane, found, suspects)
+                    result = await self._in_keystone(plane, inventory, suspects)
                 except Exception as error:
                     result = Compared(errors=[cause(error)])
             result.errors = [f"ControlPlane {plane.key}: {line}" for line in result.errors]
@@ -129,30 +132,32 @@ class _Audit:
 
         return {
             **{plane.key: partial(in_keystone, plane) for plane in planes},
-            _CHILDREN: partial(self._children, planes, found),
-            _OPENBAO: partial(self._in_openbao, planes, found),
+            _CHILDREN: partial(self._children, planes, inventory),
+            _OPENBAO: partial(self._in_openbao, planes, inventory),
         }
 
-    async def _children(self, planes: list[ControlPlane], found: Inventory) -> Compared:
-        existing = {inventory.labelled_as(ref) for ref in found.refs.values()} | {order.ref for order in found.orders}
+    async def _children(self, planes: list[ControlPlane], inventory: Inventory) -> Compared:
+        existing = {labelled_as(ref) for ref in inventory.refs.values()} | {order.ref for order in inventory.orders}
         searched = await leftovers.search(self.clusters, self.registry, existing)
-        findings = list(_childless(found, planes, self.registry))
+        findings = list(_childless(inventory, planes, self.registry))
         for check in searched.left:
-            if check.state is State.FAIL:
-                findings.append(Finding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
+            if check.state is CheckState.FAIL:
+                findings.append(AuditFinding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
         return Compared(findings=findings, errors=[*searched.forbidden, *searched.failed])
 
-    async def _in_openbao(self, planes: list[ControlPlane], found: Inventory) -> Compared:
+    async def _in_openbao(self, planes: list[ControlPlane], inventory: Inventory) -> Compared:
         bao = openbao.client()
         if bao is None:
             return Compared(skipped=["OpenBao was not compared: set BAO_ADDR and BAO_TOKEN"])
-        if found.unread:
+        if inventory.unread:
             # The role and the backup of an order that was not listed would look left over.
             return Compared(errors=["OpenBao was not compared, because some orders could not be read"])
-        return await openbao.compared(bao, self.clusters.management, planes, found, self.registry)
+        return await openbao.compared(bao, self.clusters.management, planes, inventory, self.registry)
 
-    async def _in_keystone(self, plane: ControlPlane, found: Inventory, suspects: Collection[str] | None) -> Compared:
-        wanted = compare.wanted(plane, found, suspects)
+    async def _in_keystone(
+        self, plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None
+    ) -> Compared:
+        wanted = compare.wanted(plane, inventory, suspects)
         if self.cloud is None and gates.admin_credential(plane):
             if any(wanted.ids.values()):
                 raise NotDone("Keystone was not read, because the plane's login does not work: log in with --os-cloud")
@@ -163,15 +168,15 @@ class _Audit:
             plane = probed.as_probed(plane, record)
 
         if self.cloud is not None:
-            held = await asyncio.to_thread(keystone.read, self.cloud, wanted, plane.keystone_id)
+            state = await asyncio.to_thread(keystone.read, self.cloud, wanted, plane.keystone_id)
         else:
             async with stored.korcs_cloud(management, plane) as korcs:
-                held = await asyncio.to_thread(keystone.read, korcs, wanted, plane.keystone_id)
-        return Compared(list(compare.findings(plane, found, held, self.shared_types)), held.errors, held.skipped)
+                state = await asyncio.to_thread(keystone.read, korcs, wanted, plane.keystone_id)
+        return Compared(list(compare.findings(plane, inventory, state, self.shared_types)), state.errors, state.skipped)
 
 
 async def _run_all(comparisons: dict[str, Callable[[], Awaitable[Compared]]]) -> Results:
-    """Side by side, because each reads another system. One that fails does not stop the others."""
+    """Runs the comparisons concurrently, because each reads another system. One that fails does not stop others."""
 
     async def run(comparison: Callable[[], Awaitable[Compared]]) -> Compared:
         try:
@@ -192,22 +197,22 @@ def _selected(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> l
     return selected
 
 
-def _childless(found: Inventory, planes: list[ControlPlane], registry: Registry) -> Iterator[Finding]:
-    """Ready orders without any of their K-ORC children, which the watcher should have repaired."""
+def _childless(inventory: Inventory, planes: list[ControlPlane], registry: Registry) -> Iterator[AuditFinding]:
+    """Reports Ready orders that have none of their K-ORC children, which the watcher should have repaired."""
     keys = {plane.key for plane in planes}
     with_children = {
-        each.order.uid
-        for each in found.children
+        owned.order.uid
+        for owned in inventory.children
         # The import of a role or a group grants nothing.
-        if each.order
-        and each.child.kind.group == KORC_GROUP
-        and each.child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP)
+        if owned.order
+        and owned.child.kind.group == KORC_GROUP
+        and owned.child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP)
     }
-    for order in found.orders:
-        if order.uid in with_children or order.control_plane not in keys or not found.is_serving(order):
+    for order in inventory.orders:
+        if order.uid in with_children or order.control_plane not in keys or not inventory.is_serving(order):
             continue
-        if any(each.resource.group == KORC_GROUP for each in registry[order.kind].children):
-            yield Finding(
+        if any(children.resource.group == KORC_GROUP for children in registry[order.kind].children):
+            yield AuditFinding(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
                 text="the order is Ready, and has no K-ORC object",

@@ -12,9 +12,9 @@ from shlex import quote
 from os_service_types import ServiceTypes
 
 from worker.cli.audit import access
-from worker.cli.audit.finding import Finding, Problem
+from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
-from worker.cli.audit.keystone import NOUNS, Held, Wanted
+from worker.cli.audit.keystone import NOUNS, KeystoneState, Wanted
 from worker.cli.audit.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
@@ -41,62 +41,68 @@ Resources = dict[str, dict[str, Owned]]
 
 
 def resources(children: Sequence[Owned]) -> Resources:
-    found: Resources = {noun: {} for noun in NOUNS}
-    for each in children:
-        if each.child.kind in _NOUN_OF and each.child.status.id and not each.child.spec.get("import"):
-            found[_NOUN_OF[each.child.kind]][each.child.status.id] = each
-    return found
+    by_noun: Resources = {noun: {} for noun in NOUNS}
+    for owned in children:
+        if owned.child.kind in _NOUN_OF and owned.child.status.id and not owned.child.spec.get("import"):
+            by_noun[_NOUN_OF[owned.child.kind]][owned.child.status.id] = owned
+    return by_noun
 
 
 def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None = None) -> Wanted:
-    """What to read. With `suspects`, which are workflow ids, only their users' groups and credentials are read."""
+    """Returns what has to be read from the plane's Keystone.
+
+    suspects  in the second pass, the workflow ids with a finding. Only their users' groups and credentials are read
+    """
     children = inventory.of_plane(plane)
     own = resources(children)
     users = set(own["user"])
     if suspects is not None:
-        users &= access.users_of([each for each in children if each.ref.workflow_id in suspects], children)
+        users &= access.users_of([owned for owned in children if owned.ref.workflow_id in suspects], children)
     ids = {noun: set(by_id) for noun, by_id in own.items()}
-    ids["project"] |= {each.child.status.id for each in _imported_projects(children)}
+    ids["project"] |= {owned.child.status.id for owned in _imported_projects(children)}
     return Wanted(ids=ids, grants=access.ordered_grants(inventory.children), users=users)
 
 
 def findings(
-    plane: ControlPlane, inventory: Inventory, held: Held, shared_types: Collection[str] = ()
-) -> Iterator[Finding]:
-    """`shared_types` are the service types that a catalog entry may share with others."""
+    plane: ControlPlane, inventory: Inventory, state: KeystoneState, shared_types: Collection[str] = ()
+) -> Iterator[AuditFinding]:
+    """Yields each difference between the plane's orders and its Keystone.
+
+    shared_types  the service types that a catalog entry may share with others
+    """
     children = inventory.of_plane(plane)
     own = resources(children)
-    everybodys = resources(inventory.children)
-    if_missing = _ELSEWHERE if _lacks_everything(own, held) else _ORDER_AGAIN
+    of_all_planes = resources(inventory.children)
+    if_missing = _ELSEWHERE if _lacks_everything(own, state) else _ORDER_AGAIN
     needed = [(noun, owned) for noun, by_id in own.items() for owned in by_id.values()]
     needed += [("project", owned) for owned in _imported_projects(children)]
     for noun, owned in needed:
-        row = held.rows[noun].get(owned.child.status.id)
+        row = state.rows[noun].get(owned.child.status.id)
         if row is None:
-            yield from _missing(noun, owned, held, if_missing)
+            yield from _missing(noun, owned, state, if_missing)
             continue
         yield from _enabled_or_not(noun, owned, row, inventory)
         yield from _changed(noun, owned, row)
-    yield from access.findings(plane, inventory, own, held)
-    yield from _endpoints(plane, own, everybodys, held)
-    yield from _services_of_the_same_type(own, everybodys, held, shared_types)
-    yield from _leftovers(everybodys, held)
+    yield from access.findings(plane, inventory, own, state)
+    yield from _endpoints(plane, own, of_all_planes, state)
+    yield from _services_of_the_same_type(own, of_all_planes, state, shared_types)
+    yield from _leftovers(of_all_planes, state)
 
 
 def _imported_projects(children: Sequence[Owned]) -> Iterator[Owned]:
-    """The existing projects that KeystoneServices log in to. Their other roles are no concern of the order."""
-    for each in children:
-        child = each.child
+    """Yields the imports of existing projects that KeystoneServices log in to. Such a project only has to exist."""
+    for owned in children:
+        child = owned.child
         if child.kind != kinds.KORC_PROJECT or not child.spec.get("import") or not child.status.id:
             continue
-        prefix = REGISTRY[each.ref.kind].marks(each.ref, "").prefix
-        if each.ref.kind == kinds.KEYSTONE_SERVICE.kind and child.metadata.name == f"{prefix}project":  # not a probe
-            yield each
+        prefix = REGISTRY[owned.ref.kind].marks(owned.ref, "").prefix
+        if owned.ref.kind == kinds.KEYSTONE_SERVICE.kind and child.metadata.name == f"{prefix}project":  # not a probe
+            yield owned
 
 
-def _lacks_everything(own: Resources, held: Held) -> bool:
-    """True if this may be another Keystone. Not every plane has a recorded id, and one may be recorded too late."""
-    return not any(id_ in held.rows[noun] for noun, by_id in own.items() for id_ in by_id)
+def _lacks_everything(own: Resources, state: KeystoneState) -> bool:
+    """True if Keystone has none of the plane's resources, so that it may be another Keystone than before."""
+    return not any(id_ in state.rows[noun] for noun, by_id in own.items() for id_ in by_id)
 
 
 def _named(noun: str, owned: Owned) -> str:
@@ -106,7 +112,7 @@ def _named(noun: str, owned: Owned) -> str:
 
 
 def _declared(owned: Owned) -> Row:
-    """Of an import, only the name that it has found."""
+    """Returns the fields that the resource should have in Keystone. For an import, that is only its name."""
     if owned.child.spec.get("import"):
         return {field: value for field, value in owned.child.status.resource.items() if field == "name"}
     return owned.child.spec.get("resource") or {}
@@ -118,16 +124,16 @@ def _on_child(verb: str, owned: Owned) -> str:
     return f"kubectl -n {meta.namespace} {verb} {kind.plural}.{kind.group} {meta.name}"
 
 
-def _missing(noun: str, owned: Owned, held: Held, if_missing: str) -> Iterator[Finding]:
+def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
     text = f"{_named(noun, owned)} is not in Keystone"
     if noun != "endpoint":
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
-    elif owned.child.status.resource.get("serviceID") in held.rows["service"]:  # a missing service is one finding
+    elif owned.child.status.resource.get("serviceID") in state.rows["service"]:  # a missing service is one finding
         # The order makes the child again.
         yield owned.finding(Problem.MISSING, text, _on_child("delete", owned), confirmable=True)
 
 
-def _enabled_or_not(noun: str, owned: Owned, row: Row, inventory: Inventory) -> Iterator[Finding]:
+def _enabled_or_not(noun: str, owned: Owned, row: Row, inventory: Inventory) -> Iterator[AuditFinding]:
     enabled = row.get("enabled", True)
     lockout = inventory.lockout_of(owned.order)
     if lockout is not None and noun in _DISABLED_BY_LOCKOUT:
@@ -146,7 +152,7 @@ def _enabled_or_not(noun: str, owned: Owned, row: Row, inventory: Inventory) -> 
     yield owned.finding(Problem.DISABLED, text, f"If that is not intended: {command}", confirmable=True)
 
 
-def _changed(noun: str, owned: Owned, row: Row) -> Iterator[Finding]:
+def _changed(noun: str, owned: Owned, row: Row) -> Iterator[AuditFinding]:
     if not korc.up_to_date(owned.child):
         return  # the order reports that K-ORC has yet to apply a change
     declared = _declared(owned)
@@ -158,14 +164,16 @@ def _changed(noun: str, owned: Owned, row: Row) -> Iterator[Finding]:
             yield owned.finding(problem, text, remedy, confirmable=True)
 
 
-def _endpoints(plane: ControlPlane, own: Resources, everybodys: Resources, held: Held) -> Iterator[Finding]:
-    """The endpoints of ordered services. Others' endpoints for other regions are a usual layout, and do not count."""
+def _endpoints(
+    plane: ControlPlane, own: Resources, of_all_planes: Resources, state: KeystoneState
+) -> Iterator[AuditFinding]:
+    """Reports ordered endpoints outside the plane's region, and unordered endpoints of ordered services."""
     in_region = {
         (row["service_id"], row["interface"])
-        for row in held.rows["endpoint"].values()
+        for row in state.rows["endpoint"].values()
         if row.get("region_id") == plane.region
     }
-    for id_, row in held.rows["endpoint"].items():
+    for id_, row in state.rows["endpoint"].items():
         region = row.get("region_id")
         endpoint = own["endpoint"].get(id_)
         service = own["service"].get(row["service_id"])
@@ -175,17 +183,18 @@ def _endpoints(plane: ControlPlane, own: Resources, everybodys: Resources, held:
             remedy = f"openstack endpoint set --region {quote(plane.region)} {id_}"
             declares_region = "regionRef" in _declared(endpoint)  # K-ORC 2.6 cannot set one
             yield endpoint.finding(Problem.OUTSIDE_REGION, text, remedy, confirmable=declares_region)
-        if service and id_ not in everybodys["endpoint"] and region in (None, plane.region):
+        # An administrator's endpoints for other regions are a usual layout.
+        if service and id_ not in of_all_planes["endpoint"] and region in (None, plane.region):
             text = f"service {adoption.name_of(service.child)!r} has the {row['interface']} endpoint {row['url']!r}"
             yield service.finding(Problem.UNORDERED, text, f"openstack endpoint delete {id_}")
 
 
 def _services_of_the_same_type(
-    own: Resources, everybodys: Resources, held: Held, shared_types: Collection[str]
-) -> Iterator[Finding]:
-    """A catalog entry is refused beside another service of its type, but does not notice one that is added later."""
+    own: Resources, of_all_planes: Resources, state: KeystoneState, shared_types: Collection[str]
+) -> Iterator[AuditFinding]:
+    """Reports other services of an ordered service's type. An order checks that only before it creates its own."""
     types = ServiceTypes()
-    in_catalog = {id_: row for id_, row in held.rows["service"].items() if row.get("enabled", True)}
+    in_catalog = {id_: row for id_, row in state.rows["service"].items() if row.get("enabled", True)}
     for id_, owned in own["service"].items():
         if id_ not in in_catalog:
             continue
@@ -198,20 +207,21 @@ def _services_of_the_same_type(
             if other_id == id_ or row["type"] not in names or name.startswith(adoption.INTERIM):
                 continue
             text = f"clients that look up {type_!r} may get service {name!r} ({other_id}) of type {row['type']!r}"
-            if other := everybodys["service"].get(other_id):
+            if other := of_all_planes["service"].get(other_id):
                 remedy = f"If that is not intended: delete this order or {other.ref.workflow_id}"
             else:
                 remedy = f"If that is not intended: openstack service set --disable {other_id}"
             yield owned.finding(Problem.SAME_TYPE, text, remedy)
 
 
-def _leftovers(everybodys: Resources, held: Held) -> Iterator[Finding]:
+def _leftovers(of_all_planes: Resources, state: KeystoneState) -> Iterator[AuditFinding]:
+    """Reports resources that have the product's tag or interim name, and no order."""
     for noun in ("project", "user", "service"):
-        for id_, row in held.rows[noun].items():
+        for id_, row in state.rows[noun].items():
             name = row.get("name") or ""
             is_ours = name.startswith(adoption.INTERIM) or any(map(adoption.is_tag, row.get("tags") or ()))
-            if is_ours and id_ not in everybodys[noun]:
-                yield Finding(
+            if is_ours and id_ not in of_all_planes[noun]:
+                yield AuditFinding(
                     problem=Problem.LEFT_OVER,
                     text=f"{noun} {name!r} ({id_}) was made for an order that no longer has it",
                     remedy=f"Unless it belongs to another management cluster: openstack {noun} delete {id_}",

@@ -23,8 +23,8 @@ class Problem(Enum):
     NOT_REVOKED = "not revoked"
 
 
-class Finding(Model):
-    """One difference.
+class AuditFinding(Model):
+    """One difference between an order and Keystone or OpenBao.
 
     order        a workflow id, and empty if no order has the resource
     confirmable  the order finds it too when it is resynced
@@ -41,7 +41,7 @@ class Finding(Model):
 class Compared:
     """The result of one comparison. `Audited` describes the fields."""
 
-    findings: list[Finding] = field(default_factory=list)
+    findings: list[AuditFinding] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
 
@@ -59,7 +59,7 @@ class Audited(Model):
     clean: bool
     complete: bool
     orders: int
-    findings: tuple[Finding, ...] = ()
+    findings: tuple[AuditFinding, ...] = ()
     errors: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
     resynced: tuple[str, ...] = ()

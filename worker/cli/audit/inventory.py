@@ -17,15 +17,15 @@ from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from activities.orders.cluster_names import AnotherName, ClusterNames
 from worker.cli import orders
-from worker.cli.audit.finding import Finding, Problem
+from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.doctor.check import in_batches
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Order, Unread
-from workflows.api import kinds, lockout
+from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
-from workflows.api.lockout import Lockout, Phase
+from workflows.api.lockout import LABELS, Lockout, Phase
 from workflows.children.declared import Beside
 from workflows.declaration.kind import Registry
 from workflows.reconcile.naming import order_named
@@ -47,19 +47,21 @@ _RESOURCES = (
 
 
 class Owned(NamedTuple):
-    """A child and its order. If that was not listed, `order` is None and `ref` is from the child's labels."""
+    """A child and its order. If the order was not listed, `order` is None and `ref` comes from the child's labels."""
 
     child: Child
     ref: OrderRef
     order: Order | None
 
-    def finding(self, problem: Problem, text: str, remedy: str, *, confirmable: bool = False) -> Finding:
-        return Finding(problem=problem, order=self.ref.workflow_id, text=text, remedy=remedy, confirmable=confirmable)
+    def finding(self, problem: Problem, text: str, remedy: str, *, confirmable: bool = False) -> AuditFinding:
+        return AuditFinding(
+            problem=problem, order=self.ref.workflow_id, text=text, remedy=remedy, confirmable=confirmable
+        )
 
 
 @dataclass(frozen=True)
 class Inventory:
-    """Everything of all planes, because several planes may share one Keystone.
+    """What the clusters have for all planes together, because several planes may share one Keystone.
 
     refs      each order's reference by its uid, with the cluster name that its children carry
     lockouts  those that are not undone completely, by the plane's namespace, cluster and namespace
@@ -73,15 +75,16 @@ class Inventory:
     unread: tuple[Unread, ...]
 
     def of_plane(self, plane: ControlPlane) -> list[Owned]:
-        """The children of the plane's orders, except those that are being deleted."""
+        """Returns the children of the plane's orders, except those that are being deleted."""
         key = plane.key
         return [
-            each
-            for each in self.children
-            if each.order and each.order.control_plane == key and not (each.order.deleting or each.child.deleting)
+            owned
+            for owned in self.children
+            if owned.order and owned.order.control_plane == key and not (owned.order.deleting or owned.child.deleting)
         ]
 
     def lockout_of(self, order: Order | None) -> Lockout | None:
+        """Returns the lockout of the order's namespace, also if it was written under the cluster's former name."""
         if order is None or not self.lockouts:
             return None
         home = order.control_plane.partition("/")[0]
@@ -94,9 +97,9 @@ class Inventory:
         return order.ready and self.lockout_of(order) is None
 
 
-async def read(clusters: Clusters, registry: Registry) -> Inventory:
-    """One list for each kind and cluster. Raises an error if planes or children cannot be listed."""
-    served = Registry(*(each for each in registry.workflows if each.kind.removal))
+async def read_inventory(clusters: Clusters, registry: Registry) -> Inventory:
+    """Reads the inventory with one list for each kind and cluster. Raises if planes or children cannot be listed."""
+    served = Registry(*(workflow for workflow in registry.workflows if workflow.kind.removal))
     planes, lockouts, listed, children = await asyncio.gather(
         planes_of(clusters),
         _lockouts(clusters.management),
@@ -118,7 +121,7 @@ async def read(clusters: Clusters, registry: Registry) -> Inventory:
 
 
 def labelled_as(ref: OrderRef) -> OrderRef:
-    """The order that the labels of this order's children name."""
+    """Returns the order as its children's labels name it. After a cluster's rename, they have its former name."""
     if not ref.made_on:
         return ref
     return OrderRef(kind=ref.kind, cluster=ref.made_on, namespace=ref.namespace, name=ref.name)
@@ -135,7 +138,7 @@ class _Owners:
         self._by_labels: dict[OrderRef, Order] = {}
         self._by_name: dict[tuple[Kind, str, str], Order] = {}
         # A renamed cluster's order comes last. It keeps its children if another cluster gets the former name.
-        for order in sorted(listed, key=lambda each: bool(refs[each.uid].made_on)):
+        for order in sorted(listed, key=lambda order: bool(refs[order.uid].made_on)):
             ref = refs[order.uid]
             self._by_labels[labelled_as(ref)] = order
             for declared in registry[order.kind].children:
@@ -151,6 +154,7 @@ class _Owners:
         return None
 
     def _proposed(self, child: Child, labelled: OrderRef | None) -> Iterator[Order | None]:
+        """Yields the orders that the child's labels, owner references and name point to, or None if not listed."""
         meta = child.metadata
         if labelled is not None:
             yield self._by_labels.get(labelled)
@@ -159,7 +163,7 @@ class _Owners:
         yield self._by_name.get((child.kind, meta.namespace, meta.name))
 
     def _is_in_place(self, child: Child, order: Order) -> bool:
-        """True if the steps look for the order's children there."""
+        """True if the child is in the plane's namespace, or is a named child in the order's own namespace."""
         meta = child.metadata
         if meta.namespace == order.control_plane.partition("/")[0]:
             return True
@@ -181,11 +185,11 @@ async def _listed(cluster: Cluster, resource: Kind) -> list[Child]:
 
 
 async def _lockouts(management: Cluster) -> dict[tuple[str, str, str], Lockout]:
-    leases = await management.list(kinds.LEASE, labels=lockout.LABELS)
+    leases = await management.list(kinds.LEASE, labels=LABELS)
     return {
-        (each.plane_namespace, each.cluster, each.namespace): each
-        for each in map(Lockout.of, leases["items"])
-        if each is not None and each.phase is not Phase.RESTORED
+        (lockout.plane_namespace, lockout.cluster, lockout.namespace): lockout
+        for lockout in map(Lockout.of, leases["items"])
+        if lockout is not None and lockout.phase is not Phase.RESTORED
     }
 
 
@@ -195,14 +199,11 @@ def _labelled(child: Child, registry: Registry) -> OrderRef | None:
 
 
 async def _once_each(clusters: Clusters, listed: Sequence[Order]) -> list[Order]:
-    """An order that two registrations reach is served under the older one."""
+    """Returns the orders without the copies that a second registration of the same cluster lists."""
     if len({order.uid for order in listed}) == len(listed):
         return list(listed)
-    rank = {each.name: number for number, each in enumerate(await clusters.registrations())}
-    by_uid: dict[str, Order] = {}
-    for order in sorted(listed, key=lambda each: rank.get(each.cluster, -1)):
-        by_uid.setdefault(order.uid, order)
-    return list(by_uid.values())
+    registered = [registration.name for registration in await clusters.registrations()]
+    return list(orders.first_of_each(listed, registered).values())
 
 
 async def _references(
@@ -212,7 +213,7 @@ async def _references(
     planes: Sequence[ControlPlane],
     labelled: Sequence[OrderRef],
 ) -> tuple[dict[str, OrderRef], list[Unread]]:
-    """`Inventory.refs`, without the orders whose children cannot be determined, and an error for each of those."""
+    """Returns `Inventory.refs`, and an error for each order whose former cluster name cannot be determined."""
     refs = {order.uid: order.ref for order in listed}
     names = defaultdict[tuple[str, str], set[str]](set)
     for ref in labelled:
@@ -233,7 +234,7 @@ async def _references(
             del refs[order.uid]
 
     def may_be_renamed(ref: OrderRef) -> bool:
-        """Saves a request for each order whose children all carry its cluster's current name."""
+        """False if all of the order's children have its cluster's current name, which saves a request."""
         return bool(ref.cluster) and names[ref.kind, ref.key] != {ref.cluster}
 
     await in_batches(resolve(order) for order in listed if may_be_renamed(order.ref))

@@ -62,8 +62,8 @@ class Wanted:
 
 
 @dataclass
-class Held:
-    """Keystone's rows.
+class KeystoneState:
+    """What was read from Keystone.
 
     rows         by noun and id. Every ordered resource that exists is among them, even if a list was cut
     grants       all role assignments
@@ -87,7 +87,7 @@ class Held:
     skipped: list[str] = field(default_factory=list)
 
     def name(self, noun: str, id_: str) -> str:
-        """The id, if the name is not known."""
+        """Returns the name of a project, user, group or role, or its id if the name is not known."""
         row = self.rows.get(noun, {}).get(id_, {})
         return row.get("name") or self.names.get((noun, id_)) or id_
 
@@ -95,8 +95,11 @@ class Held:
         return (noun, id_) in self.names and self.names[noun, id_] is None
 
 
-def read(cloud: AdminCloud, wanted: Wanted, keystone_id: str = "") -> Held:
-    """Raises NotDone. `keystone_id` is the id of a role that the plane's Keystone has, if one is recorded."""
+def read(cloud: AdminCloud, wanted: Wanted, keystone_id: str = "") -> KeystoneState:
+    """Logs in and reads what is `wanted`. Raises NotDone.
+
+    keystone_id  the id of a role by which the plane recognizes its Keystone. Empty if it has recorded none
+    """
     session, _ = login.connect(cloud)
     session.timeout = _SECONDS
     lists = Lists(session, cloud.auth_url)
@@ -107,48 +110,48 @@ def read(cloud: AdminCloud, wanted: Wanted, keystone_id: str = "") -> Held:
                 f"{cloud.auth_url} is not the plane's Keystone, or a gateway answers for it: it lacks the role"
                 f" {keystone_id} that the plane has recorded. Nothing was compared"
             )
-        return held_by(lists, wanted, has_password=cloud.has_password)
+        return read_state(lists, wanted, has_password=cloud.has_password)
     except Failed as error:
         raise NotDone(f"Keystone at {cloud.auth_url} cannot be read: {error}") from None
     finally:
         session.session.close()
 
 
-def held_by(lists: Lists, wanted: Wanted, *, has_password: bool) -> Held:
-    """Raises Failed without the resources or the role assignments. Other failures are in the result."""
+def read_state(lists: Lists, wanted: Wanted, *, has_password: bool) -> KeystoneState:
+    """Reads Keystone. Raises Failed if resources or role assignments cannot be listed, and records other failures."""
     errors: list[str] = []
     rows = {noun: _rows(lists, noun, wanted, errors) for noun in NOUNS}
-    held = Held(rows=rows, grants=lists.all("/role_assignments"), errors=errors)
-    grants = [Grant.of(row) for row in held.grants]
-    with _noting(held, "the names in role assignments"):
-        held.names = _names(lists, grants, wanted, rows)
+    state = KeystoneState(rows=rows, grants=lists.all("/role_assignments"), errors=errors)
+    grants = [Grant.of(row) for row in state.grants]
+    with _noting(state, "the names in role assignments"):
+        state.names = _names(lists, grants, wanted, rows)
 
     users = sorted(id_ for id_ in wanted.users if id_ in rows["user"])
     if not users:
-        return held
-    with _noting(held, "the groups of ordered users"):
-        held.groups = _groups(lists, users, grants)
-    with _noting(held, "application credentials"):
+        return state
+    with _noting(state, "the groups of ordered users"):
+        state.groups = _groups(lists, users, grants)
+    with _noting(state, "application credentials"):
         # Keystone has no list of all users' application credentials.
-        held.credentials = for_each(users, partial(lists.below, "user", collection="application_credentials"))
-    with _noting(held, "trusts", needs_password=not has_password):
-        held.trusts = _trusts(lists)
-    with _noting(held, "EC2 credentials", needs_password=not has_password):
-        held.ec2 = _ec2_credentials(lists, users)
-    return held
+        state.credentials = for_each(users, partial(lists.below, "user", collection="application_credentials"))
+    with _noting(state, "trusts", needs_password=not has_password):
+        state.trusts = _trusts(lists)
+    with _noting(state, "EC2 credentials", needs_password=not has_password):
+        state.ec2 = _ec2_credentials(lists, users)
+    return state
 
 
 @contextmanager
-def _noting(held: Held, what: str, *, needs_password: bool = False) -> Iterator[None]:
-    """Records a failure of the block. With `needs_password`, a 403 is expected."""
+def _noting(state: KeystoneState, what: str, *, needs_password: bool = False) -> Iterator[None]:
+    """Records a failure of the block in `state`. With `needs_password`, a 403 counts as skipped, not as an error."""
     try:
         yield
     except Failed as error:
         if needs_password and error.status == 403:
             remedy = "name a login with a password in --os-cloud"
-            held.skipped.append(f"{what} were not read, because Keystone hides them from this login: {remedy}")
+            state.skipped.append(f"{what} were not read, because Keystone hides them from this login: {remedy}")
         else:
-            held.errors.append(f"{what} could not be read: {error}")
+            state.errors.append(f"{what} could not be read: {error}")
 
 
 def _rows(lists: Lists, noun: str, wanted: Wanted, errors: list[str]) -> dict[str, Row]:
@@ -168,7 +171,7 @@ def _rows(lists: Lists, noun: str, wanted: Wanted, errors: list[str]) -> dict[st
 
 
 def _listed(lists: Lists, noun: str, errors: list[str], **filters: str) -> dict[str, Row]:
-    """The rows by id. A cut list gives its first rows, and an error."""
+    """Returns the rows of a list by id. If Keystone cuts the list, returns its first rows and adds to `errors`."""
     try:
         rows = lists.all(f"/{noun}s", **filters)
     except Cut as cut:
@@ -180,13 +183,14 @@ def _listed(lists: Lists, noun: str, errors: list[str], **filters: str) -> dict[
 
 
 def _is_in_database(id_: str) -> bool:
-    """False for a user or group in LDAP, whose id has another form."""
+    """True if the id is one that Keystone's SQL backend gives. A user or group in LDAP has another form of id."""
     return re.fullmatch("[0-9a-f]{32}", id_) is not None
 
 
 def _names(
     lists: Lists, grants: Collection[Grant], wanted: Wanted, rows: Mapping[str, Mapping[str, Row]]
 ) -> dict[tuple[str, str], str | None]:
+    """Reads the names in those grants of ordered users and projects that are missing or not ordered."""
     unknown = defaultdict[str, set[str]](set)
     for grant in set(grants).symmetric_difference(wanted.grants):
         if grant.actor_id not in wanted.ids["user"] and grant.scope_id not in wanted.ids["project"]:
@@ -202,7 +206,7 @@ def _names(
 
 
 def _groups(lists: Lists, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
-    """Asks each group for its members, or each user for its groups, whichever needs fewer requests."""
+    """Returns each user's groups. It asks the groups or the users, whichever needs fewer requests."""
     try:
         groups = {row["id"]: row for row in lists.all("/groups")}
         # With domain-specific drivers, the list lacks the groups of other domains. Those with a role are known anyway.
@@ -227,7 +231,7 @@ def _by_members(lists: Lists, ids: Collection[str], groups: Mapping[str, Row]) -
 
 
 def _trusts(lists: Lists) -> dict[str, list[Row]]:
-    """By trustor. Keystone also lists expired trusts."""
+    """Returns the trusts that have not expired, by the id of the user who gave them."""
     by_user = defaultdict[str, list[Row]](list)
     for row in lists.all("/OS-TRUST/trusts"):
         if not row.get("expires_at") or datetime.fromisoformat(row["expires_at"]) > datetime.now(UTC):
@@ -236,7 +240,7 @@ def _trusts(lists: Lists) -> dict[str, list[Row]]:
 
 
 def _ec2_credentials(lists: Lists, users: Sequence[str]) -> dict[str, list[str]]:
-    """Only the ids are kept. The responses also have the secrets."""
+    """Returns the ids of the EC2 credentials by user. The responses also have the secrets, which are dropped."""
     # A login that may not read them gets an empty list of all credentials, but a 403 for this one.
     lists.all(f"/users/{users[0]}/credentials/OS-EC2", key="credentials")
     try:

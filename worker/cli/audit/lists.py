@@ -34,7 +34,7 @@ class Failed(Exception):
 
 
 class Cut(Failed):
-    """Keystone has more than these `rows`, and does not give them."""
+    """Keystone has returned only these `rows` of a longer list."""
 
     def __init__(self, path: str, rows: list[Row]) -> None:
         super().__init__(f"the list {path} is cut after {len(rows)} rows: raise Keystone's list_limit and max_db_limit")
@@ -49,7 +49,7 @@ class Lists:
         self._url = url
 
     def one(self, noun: str, id_: str) -> Row | None:
-        """None if it does not exist."""
+        """Returns one project, user or other resource by its id. None if it does not exist."""
         try:
             return dict(self._get(f"/{noun}s/{quote(id_, safe='')}", {}, noun)[noun])
         except Failed as error:
@@ -58,7 +58,7 @@ class Lists:
             raise
 
     def all(self, path: str, *, key: str = "", **filters: str) -> list[Row]:
-        """A whole list. `key` is the field with the rows, if that is not the end of the path."""
+        """Returns a whole list, or raises Cut. `key` is the field with the rows, if that is not the end of the path."""
         key = key or path.rpartition("/")[2]
         if path in _PAGED:
             return self._pages(path, key, filters)
@@ -70,7 +70,7 @@ class Lists:
         return list(page[key])
 
     def below(self, noun: str, id_: str, collection: str) -> list[Row]:
-        """A list that belongs to one user or group. It is empty if that has just been deleted."""
+        """Returns a list that belongs to one user or group, such as its members. Empty if that was just deleted."""
         try:
             return self.all(f"/{noun}s/{quote(id_, safe='')}/{collection}")
         except Failed as error:
@@ -79,7 +79,7 @@ class Lists:
             raise
 
     def _pages(self, path: str, key: str, filters: dict[str, str]) -> list[Row]:
-        """The links are not followed, because they have Keystone's public address."""
+        """Reads a list page by page. The `next` links are not followed, because they have Keystone's public address."""
         rows: dict[str, Row] = {}
         query = {**filters, "limit": _LIMIT}
         while True:

@@ -18,7 +18,7 @@ from requests import RequestException
 
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster
-from worker.cli.audit.finding import Compared, Finding, Problem
+from worker.cli.audit.finding import AuditFinding, Compared, Problem
 from worker.cli.audit.inventory import Inventory
 from worker.cli.audit.lists import for_each
 from worker.cli.errors import NotDone
@@ -28,10 +28,10 @@ from workflows.api.openbao import ENGINE
 from workflows.declaration.kind import Registry
 
 _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
-"""Below each is a folder for each namespace, in that one for each order, and in that this one."""
+"""A backup is at `KEY/NAMESPACE/ORDER/VALUE` + `credentials`, with a key of this table and its value."""
 
 
-class Mount(NamedTuple):
+class KeyValueMount(NamedTuple):
     """A key-value engine. Without a `path`, External Secrets takes the first part of each key for it."""
 
     path: str
@@ -52,19 +52,20 @@ class Mount(NamedTuple):
         return path, below
 
 
-Stores = Mapping[tuple[str, str, str], Mount]
+Stores = Mapping[tuple[str, str, str], KeyValueMount]
 """The mounts of the secret stores, by kind, namespace and name."""
 
 
 def client() -> hvac.Client | None:
-    """By the variables that the `bao` command reads. None without an address or a token."""
+    """Returns a client that is set up by the variables of the `bao` command. None without an address or a token."""
 
     def variable(name: str) -> str | None:
         return os.environ.get(f"BAO_{name}", "").strip() or None
 
     if not (url := variable("ADDR")):
         return None
-    cert, key = variable("CLIENT_CERT"), variable("CLIENT_KEY")
+    cert = variable("CLIENT_CERT")
+    key = variable("CLIENT_KEY")
     pair = (cert, key) if cert and key else None
     bao = hvac.Client(url, variable("TOKEN"), pair, variable("CACERT") or True, namespace=variable("NAMESPACE"))
     return bao if bao.token else None
@@ -73,10 +74,10 @@ def client() -> hvac.Client | None:
 async def compared(
     bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
 ) -> Compared:
-    """Raises NotDone."""
+    """Finds the database roles and backups that are missing or left over. Raises NotDone if OpenBao cannot be read."""
     stores = await _stores(management)
 
-    def findings() -> list[Finding]:
+    def findings() -> list[AuditFinding]:
         return [*_roles(bao, planes, inventory, registry), *_backups(bao, planes, inventory, stores)]
 
     try:
@@ -93,30 +94,32 @@ async def _stores(management: Cluster) -> Stores:
                 meta = store["metadata"]
                 if vault := store["spec"]["provider"].get("vault"):
                     path = (vault.get("path") or "").strip("/").removesuffix("/data")
-                    stores[kind.kind, meta.get("namespace", ""), meta["name"]] = Mount(
+                    stores[kind.kind, meta.get("namespace", ""), meta["name"]] = KeyValueMount(
                         path, vault.get("version") != "v1"
                     )
     return stores
 
 
 def _keys(bao: hvac.Client, path: str) -> list[str]:
-    found = bao.list(path)
-    return list(found["data"]["keys"]) if isinstance(found, dict) else []
+    answer = bao.list(path)
+    return list(answer["data"]["keys"]) if isinstance(answer, dict) else []
 
 
 def _roles(
     bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
-) -> Iterator[Finding]:
-    """An order also has short-lived roles, whose names continue that of its own."""
+) -> Iterator[AuditFinding]:
+    """Reports each MariaDBDatabase without its role in OpenBao, and each such role without an order."""
     roles = set(_keys(bao, f"{ENGINE}/roles"))
     keys = {plane.key for plane in planes}
     ordered = set()
-    for order in (each for each in inventory.orders if each.kind == MARIADB_DATABASE.kind):
+    for order in inventory.orders:
+        if order.kind != MARIADB_DATABASE.kind:
+            continue
         stem = registry[order.kind].marks(inventory.refs[order.uid], "").prefix.removesuffix("-")
         role = order.status.get("roleName") or f"order.{order.control_plane.partition('/')[0]}.{stem}"
         ordered.add(role)
         if inventory.is_serving(order) and order.control_plane in keys and role not in roles:
-            yield Finding(
+            yield AuditFinding(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
                 text=f"the role {role} is not in OpenBao, so no new credential can be issued",
@@ -124,20 +127,21 @@ def _roles(
             )
     prefixes = tuple(f"order.{plane.namespace}." for plane in planes)
     for role in sorted(roles - ordered):
+        # An order also has short-lived roles, named like its own with a suffix.
         if role.startswith(prefixes) and role.rpartition("-")[0] not in ordered:
-            yield Finding(
+            yield AuditFinding(
                 problem=Problem.LEFT_OVER,
                 text=f"the role {role} in OpenBao has no order",
                 remedy=f"bao lease revoke -prefix {ENGINE}/creds/{role}/; bao delete {ENGINE}/roles/{role}",
             )
 
 
-def _mounts(planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores) -> dict[str, Mount]:
-    """The namespaces that may have backups, with their mounts."""
+def _mounts(planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores) -> dict[str, KeyValueMount]:
+    """Returns the mount of each namespace that may have backups."""
     mounts = {}
     for plane in planes:
         namespaces = {plane.namespace, *plane.spec.korc.service_registrations.allowed_namespaces}
-        namespaces |= {each.child.metadata.namespace for each in inventory.of_plane(plane)}
+        namespaces |= {owned.child.metadata.namespace for owned in inventory.of_plane(plane)}
         kind = plane.store_ref["kind"]
         name = plane.store_ref["name"]
         of_plane = stores.get((kind, "" if kind == CLUSTER_SECRET_STORE.kind else plane.namespace, name))
@@ -148,8 +152,8 @@ def _mounts(planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
     return mounts
 
 
-def _stored(bao: hvac.Client, mounts: Mapping[str, Mount]) -> dict[str, Mount]:
-    """The keys of all backups, with their mounts."""
+def _stored(bao: hvac.Client, mounts: Mapping[str, KeyValueMount]) -> dict[str, KeyValueMount]:
+    """Lists the keys of all backups, and returns the mount of each."""
     keys = cache(partial(_keys, bao))
     folders = {}
     for namespace, mount in mounts.items():
@@ -169,18 +173,19 @@ def _stored(bao: hvac.Client, mounts: Mapping[str, Mount]) -> dict[str, Mount]:
 
 def _backups(
     bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
-) -> Iterator[Finding]:
+) -> Iterator[AuditFinding]:
+    """Reports each backup without a PushSecret, and each PushSecret of a Ready order without its backup."""
     pushed = {
-        each["match"]["remoteRef"]["remoteKey"]: owned
+        entry["match"]["remoteRef"]["remoteKey"]: owned
         for owned in inventory.children
         if owned.child.kind == PUSH_SECRET
-        for each in owned.child.spec.get("data") or ()
+        for entry in owned.child.spec.get("data") or ()
     }
     mounts = _mounts(planes, inventory, stores)
     stored = _stored(bao, mounts)
     for key in sorted(stored.keys() - pushed.keys()):
         text = f"the backup {key} in OpenBao has no order"
-        yield Finding(problem=Problem.LEFT_OVER, text=text, remedy=stored[key].deletion(key))
+        yield AuditFinding(problem=Problem.LEFT_OVER, text=text, remedy=stored[key].deletion(key))
     plane_keys = {plane.key for plane in planes}
     for key, owned in pushed.items():
         meta = owned.child.metadata

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from worker.cli.act.annotations import ATTEMPTS, Subject
-from worker.cli.audit.finding import Finding
+from worker.cli.audit.finding import AuditFinding
 from worker.cli.audit.inventory import Inventory
 from worker.cli.doctor.check import in_batches
 from worker.cli.orders import Order
@@ -16,13 +16,15 @@ from worker.cli.reach import Reach, cause
 from workflows.keystone.findings import is_reported
 
 
-def due(inventory: Inventory, findings: Iterable[Finding], planes: Collection[str]) -> list[Order]:
-    """The orders that have a confirmable finding, or report one. `planes` are the keys of those that were read whole.
+def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collection[str]) -> list[Order]:
+    """Returns the orders to resync: those that would confirm a finding, and those that still report an earlier one.
 
     A plane is never among them, because its resync would retry a refused login.
+
+    planes  NAMESPACE/NAME of the planes whose Keystone was read without an error
     """
     with_finding = {finding.order for finding in findings if finding.confirmable}
-    unread_clusters = {each.cluster for each in inventory.unread}
+    unread_clusters = {failure.cluster for failure in inventory.unread}
     orders = []
     for order in inventory.orders:
         if order.control_plane not in planes or order.cluster in unread_clusters:
@@ -35,7 +37,7 @@ def due(inventory: Inventory, findings: Iterable[Finding], planes: Collection[st
 
 
 async def request(reach: Reach, orders: Sequence[Order]) -> tuple[list[str], list[str]]:
-    """Returns the workflow ids of the annotated orders, and an error for each failure. It waits for no answer."""
+    """Asks for resyncs without waiting. Returns the workflow ids of those orders, and an error for each failure."""
     requested = []
     errors = []
 
@@ -52,7 +54,7 @@ async def request(reach: Reach, orders: Sequence[Order]) -> tuple[list[str], lis
 
 
 async def _annotate(reach: Reach, order: Order) -> bool:
-    """False if the order was deleted or replaced meanwhile."""
+    """Asks for a resync of the order. Returns False if it was deleted or replaced meanwhile."""
     ref = order.ref
     cluster = await (await reach.clusters()).get(ref.cluster)
     raw = await cluster.get(reach.registry[ref.kind].resource, ref.namespace, ref.name)

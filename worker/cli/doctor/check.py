@@ -13,11 +13,11 @@ from workflows.api.meta import Model
 
 T = TypeVar("T")
 _AT_ONCE = 6
-ASK = "run the doctor as a cluster administrator"
+AS_ADMINISTRATOR = "run the doctor as a cluster administrator"
 
 
-class State(Enum):
-    """WARN: it works or cannot be checked from here. FAIL: action is required."""
+class CheckState(Enum):
+    """FAIL needs an action. WARN works but deserves a look, or could not be checked for lack of a right."""
 
     OK = "ok"
     WARN = "warn"
@@ -25,56 +25,56 @@ class State(Enum):
 
 
 class Check(Model):
-    """One line, grouped by `area`. `remedy` is empty if no action is needed or `text` includes it.
+    """One line of the report. `remedy` is empty if no action is needed, or if `text` includes it.
 
     skipped  the check was not possible, and that is no fault
     """
 
     area: str
-    state: State
+    state: CheckState
     text: str
     remedy: str = ""
     skipped: bool = False
 
 
 class Diagnosis(Model):
-    """Everything that was checked; `healthy` when nothing failed."""
+    """The result of `doctor`. It is `healthy` if no check has failed."""
 
     healthy: bool
     checks: tuple[Check, ...]
 
 
 def ok(area: str, text: str) -> Check:
-    return Check(area=area, state=State.OK, text=text)
+    return Check(area=area, state=CheckState.OK, text=text)
 
 
 def skip(area: str, text: str) -> Check:
-    return Check(area=area, state=State.OK, text=text, skipped=True)
+    return Check(area=area, state=CheckState.OK, text=text, skipped=True)
 
 
 def warn(area: str, text: str, remedy: str = "") -> Check:
-    return Check(area=area, state=State.WARN, text=text, remedy=remedy)
+    return Check(area=area, state=CheckState.WARN, text=text, remedy=remedy)
 
 
 def fail(area: str, text: str, remedy: str = "") -> Check:
-    return Check(area=area, state=State.FAIL, text=text, remedy=remedy)
+    return Check(area=area, state=CheckState.FAIL, text=text, remedy=remedy)
 
 
 async def in_batches(requests: Iterable[Awaitable[T]]) -> list[T]:
-    """Like `gather`, a few at a time. Each concurrent request opens a connection, and hundreds of them time out."""
-    found: list[T] = []
+    """Awaits the requests a few at a time, and returns their results. Hundreds at once would time out."""
+    results: list[T] = []
     pending = iter(requests)
     while batch := list(islice(pending, _AT_ONCE)):
-        found += await asyncio.gather(*batch)
-    return found
+        results += await asyncio.gather(*batch)
+    return results
 
 
-async def asked(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:
-    """Turns an error into a check result, so that the other checks continue."""
+async def guarded(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:
+    """Returns the checks' results, or one result for their error, so that the other checks continue."""
     try:
         return await checking
     except Exception as error:
         text = f"{subject}: {cause(error)}" if subject else cause(error)
         if forbidden(error):
-            return [warn(area, f"not checked: {text}", ASK)]
+            return [warn(area, f"not checked: {text}", AS_ADMINISTRATOR)]
         return [fail(area, text, "check the API server and its address")]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from contextlib import suppress
+from itertools import chain
 
 from rich.console import Console
 from temporalio.client import Client
@@ -27,7 +28,7 @@ from worker.cli.doctor import (
     versions,
     waits,
 )
-from worker.cli.doctor.check import ASK, Check, Diagnosis, State, asked, fail, ok, skip, warn
+from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, CheckState, Diagnosis, fail, guarded, ok, skip, warn
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
 from worker.runtime import installation
@@ -53,88 +54,103 @@ async def _diagnose(reach: Reach, account: str, stuck_after: float) -> Diagnosis
 
     account  the product's ServiceAccount, empty for the default
     """
-    run = await _run(reach)
-    (client, served), (found, checks) = await asyncio.gather(
-        _temporal(reach, run), _clusters(reach, account, stuck_after, run)
+    standalone = await _standalone(reach)
+    (client, checks), (listed, of_clusters) = await asyncio.gather(
+        _temporal(reach, standalone), _clusters(reach, account, stuck_after, standalone)
     )
-    if client is not None and found is not None and found.answered:
+    if client is not None and listed is not None and listed.answered:
         try:
-            served += await temporal.runs_of(client, reach.settings.task_queue, found)
+            checks += await temporal.runs_of(client, reach.settings.task_queue, listed)
         except RPCError as error:
-            served.append(fail("temporal", f"Temporal does not list the runs: {error.message}"))
-    every = [*served, *checks]
-    if found is not None:
-        every += versions.unknown(every, outside=await versions.no_deployments((await reach.clusters()).management))
-    return Diagnosis(healthy=all(each.state is not State.FAIL for each in every), checks=tuple(every))
+            checks.append(fail("temporal", f"Temporal does not list the runs: {error.message}"))
+    checks += of_clusters
+    if listed is not None:
+        checks += versions.unknown(checks, outside=await versions.no_deployments((await reach.clusters()).management))
+    return Diagnosis(healthy=all(check.state is not CheckState.FAIL for check in checks), checks=tuple(checks))
 
 
-async def _run(reach: Reach) -> Installation | None:
-    """The `c5c3-orders run` that the watcher's Lease names, if any."""
+async def _standalone(reach: Reach) -> Installation | None:
+    """Returns the installation if it is `c5c3-orders run`, which has its own Temporal. Otherwise None."""
     with suppress(Exception):  # the checks of the cluster report it
-        named = await installation.read((await reach.clusters()).management, reach.settings.operator_namespace)
-        if named and named.is_run:
-            return named
+        installed = await installation.read((await reach.clusters()).management, reach.settings.operator_namespace)
+        if installed and installed.is_run:
+            return installed
     return None
 
 
-async def _temporal(reach: Reach, run: Installation | None) -> tuple[Client | None, list[Check]]:
+async def _temporal(reach: Reach, standalone: Installation | None) -> tuple[Client | None, list[Check]]:
+    """Returns Temporal's client, or None if it cannot be reached, and the checks that need no orders."""
     try:
-        if run is None:
+        if standalone is None:
             client = await reach.temporal()
             settings = reach.settings
-        elif found := await own_temporal.find(reach, run):
-            client, settings = found
+        elif connection := await own_temporal.find(reach, standalone):
+            client, settings = connection
         else:
-            return None, [own_temporal.out_of_reach(run, reach.settings.operator_namespace)]
+            return None, [own_temporal.out_of_reach(standalone, reach.settings.operator_namespace)]
         checks = [*await temporal.checks(client, settings), *await versions.of_temporal(client)]
-        return client, checks if run else checks + temporal.unprotected(client)
+        if standalone is None:  # the Temporal of `run` listens only on loopback
+            checks += temporal.unprotected(client)
+        return client, checks
     except TemporalUnusable as error:
         return None, [fail("temporal", str(error), "see --temporal-address, and that the server runs")]
     except RPCError as error:
         return None, [fail("temporal", f"Temporal reports an error: {error.message}")]
 
 
-async def _rights(cluster: Cluster, reach: Reach, account: str, who: str, run: Installation | None) -> list[Check]:
-    if run and run.login and not account:
+async def _rights(
+    cluster: Cluster, reach: Reach, account: str, caller: str, standalone: Installation | None
+) -> list[Check]:
+    if standalone and standalone.login and not account:
         return [skip("rights", "`c5c3-orders run` has the rights of its kubeconfig, and no ServiceAccount")]
-    return await rights.checks(cluster, reach.settings, account, who)
+    return await rights.checks(cluster, reach.settings, account, caller)
 
 
 async def _clusters(
-    reach: Reach, account: str, stuck_after: float, run: Installation | None
+    reach: Reach, account: str, stuck_after: float, standalone: Installation | None
 ) -> tuple[Listed | None, list[Check]]:
+    """Returns the orders, or None if the management cluster cannot be reached, and the checks of all clusters."""
     try:
         clusters = await reach.clusters()
-        who = await rights.who(clusters.management)
+        caller = await rights.caller(clusters.management)
     except Exception as error:
         return None, [fail("management", cause(error), "check --kubeconfig, --context and the API server")]
-    registry = Registry(*(each for each in reach.registry.workflows if each.kind.resource != CONTROL_PLANE))
-    found = await orders.listed(clusters, list(registry.resources.values()), None, "all")
-    areas = await asyncio.gather(
-        asked("management", management.checks(clusters.management, reach.settings, registry, found.orders)),
-        asked("rights", _rights(clusters.management, reach, account, who, run)),
-        asked("targets", targets.checks(clusters, registry)),
-        asked("planes", planes.checks(clusters, found.orders)),
-        asked("orders", leftovers.children(clusters, registry)),
-        asked("orders", ready_orders.shared_types(clusters.management, found.orders)),
-        asked("orders", lockouts.checks(clusters.management)),
+    # Planes have checks of their own.
+    registry = Registry(*(workflow for workflow in reach.registry.workflows if workflow.kind.resource != CONTROL_PLANE))
+    listed = await orders.listed(clusters, list(registry.resources.values()), None, "all")
+    by_area = await asyncio.gather(
+        guarded("management", management.checks(clusters.management, reach.settings, registry, listed.orders)),
+        guarded("rights", _rights(clusters.management, reach, account, caller, standalone)),
+        guarded("targets", targets.checks(clusters, registry)),
+        guarded("planes", planes.checks(clusters, listed.orders)),
+        guarded("orders", leftovers.children(clusters, registry)),
+        guarded("orders", ready_orders.shared_types(clusters.management, listed.orders)),
+        guarded("orders", lockouts.checks(clusters.management)),
         versions.of_kubernetes(clusters.management),
         versions.of_workloads(clusters.management),
     )
-    every = [*areas]
+    checks = [ok("management", f"the API server answers, to {caller}"), *chain.from_iterable(by_area)]
     with suppress(ClusterError):  # reported among the target clusters
-        registered = [each.name for each in await clusters.registrations()]
-        found, twice = targets.served_once(found, registered)
-        every.append(twice)
-    checks = [ok("management", f"the API server answers, to {who}"), *(check for one in every for check in one)]
-    for each in found.unread:
+        registered = [registration.name for registration in await clusters.registrations()]
+        listed, registered_twice = targets.served_once(listed, registered)
+        checks += registered_twice
+    checks += _unread(listed)
+    checks += waits.checks(listed.orders, registry)
+    if listed.answered:
+        checks += leftovers.stuck(listed.orders, stuck_after)
+    return listed, checks
+
+
+def _unread(listed: Listed) -> list[Check]:
+    checks = [
+        fail("orders", f"{failure.what} could not be read: {failure.error}")
+        for failure in listed.unread
         # A target cluster that does not answer has its own line already.
-        if each.cluster == MANAGEMENT and not each.forbidden:
-            checks.append(fail("orders", f"{each.what} could not be read: {each.error}"))
-    if hidden := [each.what for each in found.unread if each.forbidden]:
-        checks.append(warn("orders", f"you may not list {', '.join(hidden)}", ASK))
-    checks += waits.checks(found.orders, registry)
-    return found, [*checks, *(leftovers.stuck(found.orders, stuck_after) if found.answered else ())]
+        if failure.cluster == MANAGEMENT and not failure.forbidden
+    ]
+    if hidden := [failure.what for failure in listed.unread if failure.forbidden]:
+        checks.append(warn("orders", f"you may not list {', '.join(hidden)}", AS_ADMINISTRATOR))
+    return checks
 
 
 def print_report(out: Console, diagnosis: Diagnosis, *, everything: bool = False) -> None:

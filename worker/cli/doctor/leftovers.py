@@ -15,7 +15,7 @@ from typing import NamedTuple
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Unregistered
-from worker.cli.doctor.check import ASK, Check, fail, in_batches, ok, warn
+from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, in_batches, ok, warn
 from worker.cli.doctor.planes import planes_of
 from worker.cli.explain.children import resources
 from worker.cli.orders import Order, age
@@ -31,8 +31,8 @@ from workflows.reconcile.order import OrderRef
 AREA = "orders"
 _PLATFORM_GROUPS = (KORC_GROUP, BROKER_VHOST.group)
 """The API groups of the children that the role `edit` cannot write."""
-Place = tuple[Cluster, str | None, tuple[Kind, ...]]
-"""A cluster, a namespace there or None for all, and the kinds that children of orders may be of."""
+_Location = tuple[Cluster, str | None, tuple[Kind, ...]]
+"""Where to search: a cluster, a namespace there or None for all, and the kinds of children."""
 
 
 class Searched(NamedTuple):
@@ -50,8 +50,8 @@ class Searched(NamedTuple):
     failed: list[str]
 
 
-class _Labelled(NamedTuple):
-    """An object with the labels of an order."""
+class _Candidate(NamedTuple):
+    """An object that has the labels of the order `ref`."""
 
     cluster: Cluster
     kind: Kind
@@ -60,14 +60,14 @@ class _Labelled(NamedTuple):
 
 
 async def children(clusters: Clusters, registry: Registry) -> list[Check]:
-    """The doctor's checks. Those of the target clusters report what has failed there."""
+    """Reports each child and claim whose order is gone. A target cluster that does not answer is reported elsewhere."""
     searched = await search(clusters, registry)
-    found = [*(warn(AREA, text, ASK) for text in searched.forbidden), *searched.left]
-    return found or [ok(AREA, f"no child and no claim is left without its order ({searched.checked} checked)")]
+    checks = [*(warn(AREA, text, AS_ADMINISTRATOR) for text in searched.forbidden), *searched.left]
+    return checks or [ok(AREA, f"no child and no claim is left without its order ({searched.checked} checked)")]
 
 
 async def search(clusters: Clusters, registry: Registry, existing: Collection[OrderRef] = ()) -> Searched:
-    """Children, in all namespaces of the management cluster and beside a Keystone elsewhere, whose order is gone.
+    """Finds the children and claims whose order is gone, on the management cluster and beside each plane's Keystone.
 
     existing  orders that need not be read again
     """
@@ -75,7 +75,7 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
     failed: dict[str, None] = {}
     hidden: dict[str, dict[str, None]] = {}
 
-    async def labelled(cluster: Cluster, namespace: str | None, kind: Kind, order: OrderKind) -> list[_Labelled]:
+    async def labelled(cluster: Cluster, namespace: str | None, kind: Kind, order: OrderKind) -> list[_Candidate]:
         place = (namespace or "all namespaces") + (f" on cluster {cluster.name}" if cluster.name else "")
         try:
             return await _labelled(cluster, namespace, kind, order)
@@ -88,8 +88,10 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
                 raise
             return []
 
-    places: list[Place] = [(clusters.management, None, (*resources(registry, *Beside), LEASE))]
-    for plane in (each for each in planes if each.keystone_cluster):
+    places: list[_Location] = [(clusters.management, None, (*resources(registry, *Beside), LEASE))]
+    for plane in planes:
+        if not plane.keystone_cluster:
+            continue
         try:
             cluster = await clusters.get(plane.keystone_cluster)
             places.append((cluster, plane.keystone_namespace, resources(registry, Beside.KEYSTONE)))
@@ -102,44 +104,49 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
         for order in registry
         if kind is LEASE or kind in resources([order], *Beside)
     )
-    objects = [each for listed in lists for each in listed]
-    homes = _homes(planes, objects)
-    found = [each for each in objects if each.meta["namespace"] in homes or _is_beside_its_order(each, registry)]
-    left = await _without_order(clusters, registry, [each for each in found if each.ref not in existing])
+    candidates = [candidate for listed in lists for candidate in listed]
+    trusted = _trusted_namespaces(planes, candidates)
+    genuine = [
+        child for child in candidates if child.meta["namespace"] in trusted or _is_beside_its_order(child, registry)
+    ]
+    left = await _without_order(clusters, registry, [child for child in genuine if child.ref not in existing])
     refused = [f"you may not list {', '.join(kinds)} in {place}" for place, kinds in hidden.items()]
-    return Searched(left, len(found), refused, list(failed))
+    return Searched(left, len(genuine), refused, list(failed))
 
 
-async def _labelled(cluster: Cluster, namespace: str | None, kind: Kind, order: OrderKind) -> list[_Labelled]:
+async def _labelled(cluster: Cluster, namespace: str | None, kind: Kind, order: OrderKind) -> list[_Candidate]:
     labels = {f"c5c3.io/{order.name.lower()}-name": None}
-    found = []
+    candidates = []
     with suppress(NotServed):
         async for page in cluster.pages(kind, namespace, labels=labels, metadata_only=True):
             for item in page["items"]:
                 meta = {**item["metadata"], "managedFields": ()}  # most of its size
                 if ref := order_named(order.name, meta.get("labels") or {}, at_home=not order.on_targets):
-                    found.append(_Labelled(cluster, kind, meta, ref))
-    return found
+                    candidates.append(_Candidate(cluster, kind, meta, ref))
+    return candidates
 
 
-def _homes(planes: Sequence[ControlPlane], objects: Sequence[_Labelled]) -> set[str]:
-    """The namespaces in which labels can be trusted. A deleted plane's is known by the resources that it has left."""
-    homes = {name for plane in planes for name in (plane.namespace, plane.keystone_namespace)}
-    return homes | {each.meta["namespace"] for each in objects if each.kind.group in _PLATFORM_GROUPS}
+def _trusted_namespaces(planes: Sequence[ControlPlane], objects: Sequence[_Candidate]) -> set[str]:
+    """Returns the namespaces of planes and of their Keystones, in which tenants cannot forge an order's labels."""
+    namespaces = {name for plane in planes for name in (plane.namespace, plane.keystone_namespace)}
+    # A deleted plane's namespace is known by the children there that tenants cannot write.
+    return namespaces | {
+        candidate.meta["namespace"] for candidate in objects if candidate.kind.group in _PLATFORM_GROUPS
+    }
 
 
-def _is_beside_its_order(found: _Labelled, registry: Registry) -> bool:
-    """True if the order's teardown would delete the object from its own namespace. Tenants can set any label there."""
-    order = registry[found.ref.kind]
-    if found.ref.cluster or found.meta["namespace"] != found.ref.namespace:
+def _is_beside_its_order(candidate: _Candidate, registry: Registry) -> bool:
+    """True if the object is in its order's own namespace, and the teardown would have deleted it there."""
+    order = registry[candidate.ref.kind]
+    if candidate.ref.cluster or candidate.meta["namespace"] != candidate.ref.namespace:
         return False
-    if found.kind not in resources([order], Beside.ORDER):
+    if candidate.kind not in resources([order], Beside.ORDER):
         return False
-    return order.marks(found.ref, "").sweeps(found.kind, Meta.model_validate(found.meta))
+    return order.marks(candidate.ref, "").sweeps(candidate.kind, Meta.model_validate(candidate.meta))
 
 
-async def _without_order(clusters: Clusters, registry: Registry, suspects: Sequence[_Labelled]) -> list[Check]:
-    refs = {each.ref for each in suspects}
+async def _without_order(clusters: Clusters, registry: Registry, suspects: Sequence[_Candidate]) -> list[Check]:
+    refs = {suspect.ref for suspect in suspects}
     answers: dict[OrderRef, str] = {}
 
     async def check(cluster: str) -> None:
@@ -148,11 +155,15 @@ async def _without_order(clusters: Clusters, registry: Registry, suspects: Seque
         answers.update(zip(there, reasons, strict=True))
 
     await asyncio.gather(*map(check, {ref.cluster for ref in refs}))
-    return [_left(each, answers[each.ref]) for each in suspects if answers[each.ref] and await _still_exists(each)]
+    return [
+        _left(suspect, answers[suspect.ref])
+        for suspect in suspects
+        if answers[suspect.ref] and await _still_exists(suspect)
+    ]
 
 
 async def _why_gone(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
-    """The reason why the order counts as gone. Empty if it exists or cannot be read."""
+    """Returns why the order counts as gone. Empty if it exists or cannot be read."""
     try:
         home = await clusters.get(ref.cluster)
         live = await home.get(order.resource, ref.namespace, ref.name)
@@ -166,22 +177,22 @@ async def _why_gone(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
 
 
 async def _renamed(clusters: Clusters, ref: OrderRef) -> bool:
-    """True if the order continues under another cluster name. Its claim then keeps the old labels."""
+    """True if the order's cluster may have been renamed: a claim with its labels is held under another workflow id."""
     try:
         claims = await clusters.management.list(LEASE, labels=ownership_labels(ref))
     except ClusterError:
-        return True
-    return any((each.get("spec") or {}).get("holderIdentity") != ref.workflow_id for each in claims["items"])
+        return True  # without the answer, no deletion is advised
+    return any((claim.get("spec") or {}).get("holderIdentity") != ref.workflow_id for claim in claims["items"])
 
 
-async def _still_exists(found: _Labelled) -> bool:
-    meta = found.meta
-    listed = await found.cluster.list(found.kind, meta["namespace"], name=meta["name"], metadata_only=True)
-    return any(each["metadata"]["uid"] == meta["uid"] for each in listed["items"])
+async def _still_exists(candidate: _Candidate) -> bool:
+    meta = candidate.meta
+    listed = await candidate.cluster.list(candidate.kind, meta["namespace"], name=meta["name"], metadata_only=True)
+    return any(raw["metadata"]["uid"] == meta["uid"] for raw in listed["items"])
 
 
-def _left(found: _Labelled, gone: str) -> Check:
-    cluster, kind, meta, ref = found
+def _left(candidate: _Candidate, gone: str) -> Check:
+    cluster, kind, meta, ref = candidate
     what = "claim" if kind is LEASE else "child"
     at = f" on cluster {cluster.name}" if cluster.name else ""
     text = f"the {what} {kind.kind} {meta['namespace']}/{meta['name']}{at} of {ref.workflow_id} is left: {gone}"
@@ -190,9 +201,9 @@ def _left(found: _Labelled, gone: str) -> Check:
     if kind.group == KORC_GROUP:
         remedy += " (if it is managed, this also deletes its resource in OpenStack)"
     if meta.get("deletionTimestamp"):
-        held = ", ".join(meta.get("finalizers") or []) or "nobody"
+        holders = ", ".join(meta.get("finalizers") or []) or "nobody"
         return warn(
-            AREA, f"{text}; it is being deleted, held by {held}", "check its controller and the object's conditions"
+            AREA, f"{text}; it is being deleted, held by {holders}", "check its controller and the object's conditions"
         )
     return fail(AREA, text, remedy)
 
@@ -200,13 +211,10 @@ def _left(found: _Labelled, gone: str) -> Check:
 def stuck(orders: Sequence[Order], seconds: float) -> list[Check]:
     """Reports orders whose deletion the product's finalizer has held for more than `seconds`."""
     since = datetime.now(UTC) - timedelta(seconds=seconds)
-    found = [
-        fail(
-            AREA,
-            f"{each.kind} {each.ref.key} on {each.cluster} is being deleted for {age(each.deleting)}: {each.message}",
-            f"c5c3-orders explain {each.kind} {each.ref.workflow_id.partition(':')[2]}",
-        )
-        for each in orders
-        if each.finalized and each.deleting is not None and each.deleting < since
-    ]
-    return found or [ok(AREA, f"no deletion takes longer than {seconds:g} s")]
+    checks = []
+    for order in orders:
+        if order.finalized and order.deleting is not None and order.deleting < since:
+            subject = f"{order.kind} {order.ref.key} on {order.cluster}"
+            text = f"{subject} is being deleted for {age(order.deleting)}: {order.message}"
+            checks.append(fail(AREA, text, f"c5c3-orders explain {order.kind} {order.place}"))
+    return checks or [ok(AREA, f"no deletion takes longer than {seconds:g} s")]

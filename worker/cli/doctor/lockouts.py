@@ -14,7 +14,7 @@ AREA = "orders"
 
 async def checks(management: Cluster) -> list[Check]:
     leases = (await management.list(LEASE, labels=LABELS))["items"]
-    return [_check(each) for each in map(Lockout.of, leases) if each and each.phase is not Phase.RESTORED]
+    return [_check(lockout) for lockout in map(Lockout.of, leases) if lockout and lockout.phase is not Phase.RESTORED]
 
 
 def _check(lockout: Lockout) -> Check:
@@ -23,7 +23,7 @@ def _check(lockout: Lockout) -> Check:
     subject = f"`{command}` was run {age(lockout.since)} ago for the planes in {lockout.plane_namespace}"
     if lockout.report is None:
         return warn(AREA, f"{subject}, and no worker has answered", "check the watcher's and the worker's log")
-    left = [f"{each.order} ({each.what})" for each in lockout.report.accesses if not each.done]
+    left = [f"{access.order} ({access.what})" for access in lockout.report.accesses if not access.done]
     if problem := lockout.report.trouble or some(left):
         return warn(AREA, f"{subject}, and is not complete: {problem}", f"run it again for the details: {command}")
     if lockout.undo:

@@ -1,4 +1,4 @@
-"""The management cluster: the kinds it serves, the active watcher, and that CobaltCore does not run.
+"""Checks that the management cluster has the CRDs and an active watcher, and that CobaltCore does not run.
 
 A Lease counts as live if it is renewed during the check, because clocks differ between machines.
 """
@@ -13,9 +13,9 @@ from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
 from worker.cli import FILES
 from worker.cli.doctor import ready_orders, systems
-from worker.cli.doctor.check import ASK, Check, asked, fail, in_batches, ok, warn
+from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, in_batches, ok, warn
 from worker.cli.orders import Order
-from worker.cli.reach import PeopleSettings
+from worker.cli.reach import CommandLineSettings
 from worker.runtime import installation
 from workflows.api.kinds import (
     CERTIFICATE,
@@ -40,7 +40,7 @@ _UNUSED_NAME = "c5c3-orders-doctor"
 
 
 async def checks(
-    cluster: Cluster, settings: PeopleSettings, registry: Registry, orders: Sequence[Order]
+    cluster: Cluster, settings: CommandLineSettings, registry: Registry, orders: Sequence[Order]
 ) -> list[Check]:
     namespace = settings.operator_namespace
     others = [
@@ -48,42 +48,43 @@ async def checks(
         for kind in (*registry.child_kinds, *registry.followed_kinds, MARIADB, CERTIFICATE, SECRET_STORE)
         if kind.group
     ]
-    found = await asyncio.gather(
-        asked(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *others), namespace, orders)),
-        asked(AREA, _watcher(cluster, namespace)),
-        asked(AREA, _reference(cluster, settings)),
+    results = await asyncio.gather(
+        guarded(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *others), namespace, orders)),
+        guarded(AREA, _watcher(cluster, namespace)),
+        guarded(AREA, _reference(cluster, settings)),
     )
-    return [check for one in found for check in one]
+    return [check for checks in results for check in checks]
 
 
 async def served(
     area: str, cluster: Cluster, kinds: tuple[Kind, ...], namespace: str, orders: Sequence[Order] = ()
 ) -> list[Check]:
-    """Whether the kinds are served, at the versions that are asked for. `orders` may need an optional system."""
+    """Checks that the cluster has these kinds' CRDs at the needed versions. `orders` may need an optional one."""
     answers = await in_batches(_is_served(cluster, kind, namespace) for kind in kinds)
     unserved = [kind for kind, answer in zip(kinds, answers, strict=True) if answer is False]
-    found = [
+    checks = [
         fail(area, f"{kind.kind} ({kind.api_version}) is not served", _INSTALL.get(kind.group, ""))
         for kind in unserved
         if kind not in systems.OPTIONAL
     ]
     if hidden := [kind.plural for kind, answer in zip(kinds, answers, strict=True) if answer is None]:
-        found.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", ASK))
+        checks.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", AS_ADMINISTRATOR))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
-    found = found or [ok(area, f"all {count} kinds are served at the versions that are needed")]
-    found += systems.checks(unserved, orders)
-    found += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
-    return found + ready_orders.connected_users(orders)
+    checks = checks or [ok(area, f"all {count} kinds are served at the versions that are needed")]
+    checks += systems.checks(unserved, orders)
+    checks += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
+    return checks + ready_orders.connected_users(orders)
 
 
 async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
-    """None if both list and get are forbidden, because the server authorizes before it resolves the kind."""
+    """True if the cluster has the kind's CRD. None if the user may neither list nor get it, so that is unknown."""
     try:
         try:
             await cluster.list(kind, namespace, name=_UNUSED_NAME, metadata_only=True)
         except ClusterError as error:
             if error.status != 403:
                 raise
+            # The product's own ServiceAccount may only get some kinds.
             await cluster.get(kind, namespace, _UNUSED_NAME)
     except NotServed:
         return False
@@ -110,7 +111,7 @@ async def _watcher(cluster: Cluster, namespace: str) -> list[Check]:
     return [fail(AREA, f"no watcher is active: {holder} holds {lease} and did not renew it during the check", remedy)]
 
 
-async def _reference(cluster: Cluster, settings: PeopleSettings) -> list[Check]:
+async def _reference(cluster: Cluster, settings: CommandLineSettings) -> list[Check]:
     holder, renewed = await renewal(cluster, settings.reference_namespace, REFERENCE_LEASE)
     if not renewed:
         return [ok(AREA, "CobaltCore is not running")]

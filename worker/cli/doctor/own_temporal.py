@@ -1,4 +1,4 @@
-"""The Temporal of `c5c3-orders run`. It listens on loopback, so the doctor often cannot reach it."""
+"""Finds the Temporal of `c5c3-orders run`. It listens on loopback, so the doctor often cannot reach it."""
 
 from __future__ import annotations
 
@@ -10,27 +10,24 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 
 from worker.cli.doctor.check import Check, skip
-from worker.cli.reach import PeopleSettings, Reach
+from worker.cli.reach import CommandLineSettings, Reach
 from worker.runtime.installation import Installation
 from worker.runtime.temporal import TemporalUnusable
+from worker.settings import TEMPORAL_LOGIN
 
-_PLAIN = {"temporal_tls": False} | dict.fromkeys(
-    (
-        "temporal_tls_ca", "temporal_tls_cert", "temporal_tls_key", "temporal_tls_server_name", "temporal_api_key",
-        "temporal_api_key_file",
-    )
-)  # fmt: skip
+_WITHOUT_LOGIN = dict.fromkeys(TEMPORAL_LOGIN) | {"temporal_tls": False}
 
 
-async def find(reach: Reach, run: Installation) -> tuple[Client, PeopleSettings] | None:
-    """Connects at the port that the Lease names, or else at the given address, which may be a forwarded port.
+async def find(reach: Reach, run: Installation) -> tuple[Client, CommandLineSettings] | None:
+    """Connects at the address in the watcher's Lease, or else at the user's, which may be a forwarded port.
 
     Another Temporal may answer at either, so the id of the namespace is compared.
     """
+    # Any other address in the Lease is not the server of `run`.
     named = [run.temporal_address] if run.temporal_address.startswith("127.0.0.1:") else []
     for address in dict.fromkeys([*named, reach.settings.temporal_address]):
         place = {"temporal_address": address, "temporal_namespace": run.temporal_namespace}
-        settings = reach.settings.model_copy(update=_PLAIN | place)
+        settings = reach.settings.model_copy(update=_WITHOUT_LOGIN | place)
         with suppress(TemporalUnusable, RPCError):
             client = await Reach(reach.registry, settings, None, None).temporal()
             request = DescribeNamespaceRequest(namespace=client.namespace)
@@ -41,7 +38,7 @@ async def find(reach: Reach, run: Installation) -> tuple[Client, PeopleSettings]
 
 
 def out_of_reach(run: Installation, namespace: str) -> Check:
-    """No fault: `run` renews its Lease only while its Temporal and its worker are running."""
+    """Returns the skipped check. It is no failure, because the watcher's Lease shows whether `run` is working."""
     command = "run the doctor on the same machine"
     if not run.login:
         command = f"kubectl -n {namespace} exec deployment/c5c3-orders -- c5c3-orders doctor"

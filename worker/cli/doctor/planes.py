@@ -1,7 +1,7 @@
-"""Checks each ControlPlane's credential, assignments, CA bundles and database prerequisites.
+"""Checks each ControlPlane's credential, assignments, CA bundles, database, broker and secret stores.
 
-Two kinds of Secret are read: those with a CA bundle, for its size, and a served plane's application credential, because
-only its token shows a restriction.
+These Secrets are read: those with a CA bundle, for its size; a served plane's application credential, because only its
+token shows a restriction; and the broker's, because only its administrator can ask for alarms.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
-from worker.cli.doctor import stores
-from worker.cli.doctor.check import ASK, Check, asked, fail, ok, skip, warn
+from worker.cli.doctor import brokers, stores
+from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
 from worker.cli.doctor.stores import AREA, not_ready
 from worker.cli.errors import NotDone
 from worker.cli.orders import Order
@@ -26,6 +26,7 @@ from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_RE
 from workflows.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, MARIADB, SECRET
 from workflows.api.meta import find
 from workflows.api.openbao import CLIENT
+from workflows.controlplane import rivals
 from workflows.controlplane.logins import has_whole_file, password_ref
 from workflows.keystone import korc
 from workflows.logins.clouds import CACERT
@@ -34,7 +35,7 @@ from workflows.reconcile.observed import child_of
 
 async def planes_of(clusters: Clusters) -> list[ControlPlane]:
     listed = (await clusters.management.list(CONTROL_PLANE))["items"]
-    return [ControlPlane.model_validate(each) for each in listed]
+    return [ControlPlane.model_validate(raw) for raw in listed]
 
 
 async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
@@ -43,9 +44,11 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
         remedy = "every order names the plane that serves it: `c5c3-orders plane init` prints one"
         return [warn(AREA, "there is no ControlPlane", remedy)]
     parts = (_credential, _restriction, _bundles, _database)
-    every = [asked(AREA, part(clusters, plane)) for plane in planes for part in parts]
-    found = await asyncio.gather(*every, asked(AREA, stores.checks(clusters.management, planes, orders)))
-    return [check for one in (*found, *map(_duplicates, planes)) for check in one]
+    pending = [part(clusters, plane) for plane in planes for part in parts]
+    pending += [brokers.checks(clusters.management, plane, orders) for plane in planes]
+    pending.append(stores.checks(clusters.management, planes, orders))
+    results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
+    return [check for result in (*results, *map(_duplicates, planes)) for check in result]
 
 
 def _duplicates(plane: ControlPlane) -> list[Check]:
@@ -58,12 +61,12 @@ def _duplicates(plane: ControlPlane) -> list[Check]:
 
 async def _bundles(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     """Reports a CA bundle that is too large for a tenant's environment. Other checks report a missing Secret."""
-    found = []
+    checks = []
     for cluster, namespace, name, key in _bundle_places(plane):
         try:
             secret = await (await clusters.get(cluster)).get(SECRET, namespace, name) or {}
         except (ClusterError, BadKubeconfig, Unregistered) as error:
-            found.append(skip(AREA, f"{plane.key}: the size of a CA bundle was not checked: {error}"))
+            checks.append(skip(AREA, f"{plane.key}: the size of a CA bundle was not checked: {error}"))
             continue
         size = len(b64decode((secret.get("data") or {}).get(key, "")))
         if size > authority.MOST_BYTES:
@@ -72,12 +75,12 @@ async def _bundles(clusters: Clusters, plane: ControlPlane) -> list[Check]:
                 " Secrets get all of it, and a process with more than 128 KiB in one variable does not start"
             )
             remedy = "keep only the certificates that the server's chain needs, as `c5c3-orders plane init` does"
-            found.append(fail(AREA, text, remedy))
-    return found
+            checks.append(fail(AREA, text, remedy))
+    return checks
 
 
 def _bundle_places(plane: ControlPlane) -> list[tuple[str, str, str, str]]:
-    """Cluster, namespace, Secret and key of each CA bundle that tenants receive."""
+    """Returns the cluster, the namespace, the Secret and the key of each CA bundle that tenants receive."""
     places = []
     _, bundle = plane.keystone_bundle
     if bundle.name:
@@ -92,41 +95,44 @@ def _bundle_places(plane: ControlPlane) -> list[tuple[str, str, str, str]]:
     return places
 
 
-def _has_keystone(plane: ControlPlane) -> bool:
-    return "keystone" in plane.spec.services.model_fields_set
+def _has_only_infrastructure(plane: ControlPlane) -> bool:
+    return rivals.has_only_infrastructure(plane.spec.model_dump(by_alias=True, exclude_unset=True))
 
 
 async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     """Checks the admin credential that K-ORC uses for the plane."""
-    found = []
+    checks = []
     if plane.paused:
-        found.append(
+        checks.append(
             warn(AREA, f"{plane.key} is paused: nothing is written for its orders", "remove its c5c3.io/paused")
         )
     condition = find(plane.status.conditions, ADMIN_CREDENTIAL_READY)
     # A plane for databases may also declare a Keystone that nothing runs, and have a condition set by hand.
-    only_infrastructure = not _has_keystone(plane) or (not plane.external and plane.db_credentials_ready)
+    only_infrastructure = _has_only_infrastructure(plane) or (not plane.external and plane.db_credentials_ready)
     if condition is None and only_infrastructure:
-        return [*found, ok(AREA, f"{plane.key}: has no admin credential, and serves only databases or vhosts")]
+        return [*checks, ok(AREA, f"{plane.key}: has no admin credential, and serves only databases or vhosts")]
     if condition is None:
         remedy = f"add {plane.namespace} to the chart's planes.serve" if plane.external else "start its operator"
-        return [*found, fail(AREA, f"{plane.key}: AdminCredentialReady is not True, because nothing serves it", remedy)]
+        return [
+            *checks,
+            fail(AREA, f"{plane.key}: AdminCredentialReady is not True, because nothing serves it", remedy),
+        ]
     if not plane.admin_credential_ready:
         text = f"{plane.key}: AdminCredentialReady is not True: {condition.message or condition.reason}"
-        return [*found, fail(AREA, text, f"c5c3-orders explain ControlPlane {plane.key}")]
+        return [*checks, fail(AREA, text, f"c5c3-orders explain ControlPlane {plane.key}")]
     secrets = {plane.cred_ref["secretName"], plane.managed_cred_ref["secretName"]}
     for name in sorted(secrets):
         listed = await clusters.management.list(SECRET, plane.namespace, name=name, metadata_only=True)
         if not listed["items"]:
             text = f"{plane.key}: the Secret {plane.namespace}/{name}, by which K-ORC logs in, is missing"
-            found.append(fail(AREA, text, "see the ControlPlane's operator, which makes it"))
+            checks.append(fail(AREA, text, "see the ControlPlane's operator, which makes it"))
     raw = await clusters.management.get(KORC_DOMAIN, plane.namespace, plane.domain_handle)
     domain = child_of(KORC_DOMAIN, raw) if raw else None
     if domain is None or not korc.up_to_date(domain):
-        words = korc.words(domain) if domain else "it does not exist"
-        text = f"{plane.key}: the import of its admin domain, Domain {plane.domain_handle}, is not Available: {words}"
-        found.append(fail(AREA, text, "see K-ORC: is it running, and does Keystone answer it?"))
-    return found or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC has imported its domain")]
+        message = korc.words(domain) if domain else "it does not exist"
+        text = f"{plane.key}: the import of its admin domain, Domain {plane.domain_handle}, is not Available: {message}"
+        checks.append(fail(AREA, text, "see K-ORC: is it running, and does Keystone answer it?"))
+    return checks or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC has imported its domain")]
 
 
 async def _restriction(clusters: Clusters, plane: ControlPlane) -> list[Check]:
@@ -151,38 +157,39 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     """Checks the prerequisites of MariaDBDatabases if the plane issues credentials."""
     if not plane.issues_credentials or plane.database is None:
         return [ok(AREA, f"{plane.key}: issues no database credentials, so there is nothing to onboard")]
-    found = []
+    checks = []
     if not plane.db_credentials_ready:
-        found.append(_not_onboarded(plane))
+        checks.append(_not_onboarded(plane))
     name = plane.database.cluster_ref.name
     try:
         keystone = await clusters.get(plane.keystone_cluster)
         server = await keystone.get(MARIADB, plane.keystone_namespace, name)
-        if server is None or (words := not_ready(server)):
-            words = "it does not exist" if server is None else words
-            text = f"{plane.key}: MariaDB {plane.keystone_namespace}/{name} is not Ready: {words}"
-            found.append(fail(AREA, text, "see mariadb-operator and the server"))
+        message = "it does not exist" if server is None else not_ready(server)
+        if message:
+            text = f"{plane.key}: MariaDB {plane.keystone_namespace}/{name} is not Ready: {message}"
+            checks.append(fail(AREA, text, "see mariadb-operator and the server"))
     except Exception as error:
         if isinstance(error, NotServed) and not plane.keystone_cluster:
-            return found  # the absent operator has a line of its own
+            return checks  # the absent operator has a line of its own
         where = f"cluster {plane.keystone_cluster}" if plane.keystone_cluster else "management cluster"
         text = f"{plane.key}: the shared MariaDB could not be read on Keystone's {where}: {cause(error)}"
         remedy = "check that the cluster is registered, answers, and serves MariaDB"
-        found.append(warn(AREA, text, ASK) if forbidden(error) else fail(AREA, text, remedy))
+        checks.append(warn(AREA, text, AS_ADMINISTRATOR) if forbidden(error) else fail(AREA, text, remedy))
     certificate = None
     with suppress(NotServed):
         certificate = await clusters.management.get(CERTIFICATE, plane.namespace, CLIENT)
-    if certificate is not None and (words := not_ready(certificate)):
-        text = f"{plane.key}: Certificate {CLIENT}, by which OpenBao lets its orders in, is not Ready: {words}"
-        found.append(fail(AREA, text, "see cert-manager and the ClusterIssuer openbao-ca-issuer"))
-    made = "is Ready" if certificate is not None else "comes with the first order"
-    return found or [ok(AREA, f"{plane.key}: database {name} is onboarded and Ready; the client certificate {made}")]
+    message = "" if certificate is None else not_ready(certificate)
+    if message:
+        text = f"{plane.key}: Certificate {CLIENT}, by which OpenBao lets its orders in, is not Ready: {message}"
+        checks.append(fail(AREA, text, "see cert-manager and the ClusterIssuer openbao-ca-issuer"))
+    state = "is Ready" if certificate is not None else "comes with the first order"
+    return checks or [ok(AREA, f"{plane.key}: database {name} is onboarded and Ready; the client certificate {state}")]
 
 
 def _not_onboarded(plane: ControlPlane) -> Check:
     text = f"{plane.key}: DBCredentialsReady is not True"
     condition = find(plane.status.conditions, DB_CREDENTIALS_READY)
-    if _has_keystone(plane):
+    if not _has_only_infrastructure(plane):  # the plane's own operator sets the condition
         return fail(AREA, text, "onboard its database: c5c3-orders openbao setup-database-tenant")
     if condition is None:
         return fail(AREA, f"{text}, because nothing serves it", f"add {plane.namespace} to the chart's planes.serve")

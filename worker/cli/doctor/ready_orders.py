@@ -1,4 +1,4 @@
-"""Services, catalog entries and vhosts that are Ready, and that an administrator should still look at."""
+"""Warns about services, catalog entries and vhosts that are Ready, but that an administrator should look at."""
 
 from __future__ import annotations
 
@@ -20,24 +20,29 @@ AREA = "orders"
 
 
 def catalog_entries(orders: Sequence[Order], *, regions: bool) -> list[Check]:
-    """`regions` is False if K-ORC lacks the kind Region."""
-    found, types = [], ServiceTypes()
+    """Warns about entries of a reserved type, and about endpoints without a region.
+
+    regions  False if K-ORC lacks the kind Region
+    """
+    checks = []
+    types = ServiceTypes()
     for order in orders:
         if order.kind != KEYSTONE_CATALOG_ENTRY.kind or not order.status.get("serviceID"):
             continue
-        type_, name = order.spec["serviceType"], order.ref.workflow_id
+        type_ = order.spec["serviceType"]
+        name = order.ref.workflow_id
         if types.get_all_types(type_)[0] in PLANE_TYPES:
             text = f"{name} has a service of the plane's own type {type_!r}, and may receive other users' tokens"
-            found.append(warn(AREA, text, "delete the order, unless that is intended"))
+            checks.append(warn(AREA, text, "delete the order, unless that is intended"))
         if order.ready and order.status.get("endpoints") and not regions:
             remedy = f"unless done already, run the commands that `c5c3-orders explain {name}` shows"
-            found.append(warn(AREA, f"K-ORC cannot give the endpoints of {name} a region", remedy))
-    return found
+            checks.append(warn(AREA, f"K-ORC cannot give the endpoints of {name} a region", remedy))
+    return checks
 
 
 async def shared_types(management: Cluster, orders: Sequence[Order]) -> list[Check]:
-    """The KeystoneServices beside another service of their type. One list for each plane's namespace."""
-    found: list[Check] = []
+    """Warns about each KeystoneService whose type another service in the catalog has too."""
+    checks: list[Check] = []
     types = ServiceTypes()
     services: dict[str, list[Child]] = {}
     for order in orders:
@@ -51,11 +56,12 @@ async def shared_types(management: Cluster, orders: Sequence[Order]) -> list[Che
         type_ = order.spec["catalog"]["serviceType"]
         if others := same_type.other_services(services[namespace], types.get_all_types(type_), own_id):
             text = f"{order.ref.workflow_id} shares the type {type_!r} with {same_type.describe(others)}"
-            found.append(warn(AREA, text, "clients may get either: delete one of them, unless that is intended"))
-    return found
+            checks.append(warn(AREA, text, "clients may get either: delete one of them, unless that is intended"))
+    return checks
 
 
 def connected_users(orders: Sequence[Order]) -> list[Check]:
+    """Warns about vhosts whose clients are still connected as a user that a rotation has replaced."""
     return [
         warn(
             AREA,

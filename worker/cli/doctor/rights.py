@@ -18,7 +18,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import FILES
 from worker.cli.doctor.check import Check, fail, in_batches, ok, warn
-from worker.cli.reach import PeopleSettings
+from worker.cli.reach import CommandLineSettings
 from workflows.api.kinds import Kind
 
 AREA = "rights"
@@ -46,78 +46,83 @@ class Right:
     @property
     def attributes(self) -> Object:
         resource, _, sub = self.resource.partition("/")
-        found = {"group": self.group, "resource": resource, "subresource": sub, "verb": self.verb}
-        return found | {"namespace": self.namespace}
+        return {
+            "group": self.group,
+            "resource": resource,
+            "subresource": sub,
+            "verb": self.verb,
+            "namespace": self.namespace,
+        }
 
 
 def needed_at_home(namespace: str) -> list[Right]:
-    """Every right that deploy/rbac/management.yaml grants; `namespace` is our own."""
-    found = _granted(_objects("management"))
+    """Returns every right that deploy/rbac/management.yaml grants, for a product that is installed in `namespace`."""
+    rights = _granted(_objects("management"))
     return list(
-        dict.fromkeys(replace(each, namespace=namespace) if each.namespace == _SYSTEM else each for each in found)
+        dict.fromkeys(replace(right, namespace=namespace) if right.namespace == _SYSTEM else right for right in rights)
     )
 
 
 def needed_on_target(served: Sequence[str | None], keystones: Sequence[str]) -> list[Right]:
-    """The rights of deploy/rbac/target.yaml, in the namespaces that need them.
+    """Returns the rights of deploy/rbac/target.yaml, in the namespaces that need them.
 
     served     namespaces whose orders are served, None for all
     keystones  namespaces of the Keystones placed on the cluster
     """
     roles = list(_objects("target"))
-    orders = list(_granted(each for each in roles if each["metadata"]["name"] != _KEYSTONE))
-    databases = list(_granted(each for each in roles if each["metadata"]["name"] == _KEYSTONE))
-    databases += [each for each in orders if each.resource == "databases"]
-    return list(
-        dict.fromkeys(
-            replace(right, namespace=namespace or "")
-            for rights, namespaces in ((orders, served), (databases, keystones))
-            for namespace in namespaces
-            for right in rights
-        )
-    )
+    for_orders = list(_granted(role for role in roles if role["metadata"]["name"] != _KEYSTONE))
+    for_keystones = list(_granted(role for role in roles if role["metadata"]["name"] == _KEYSTONE))
+    for_keystones += [right for right in for_orders if right.resource == "databases"]
+    needed = [replace(right, namespace=namespace or "") for namespace in served for right in for_orders]
+    needed += [replace(right, namespace=namespace) for namespace in keystones for right in for_keystones]
+    return list(dict.fromkeys(needed))
 
 
 def _objects(manifest: str) -> Iterator[Any]:
     text = (resources.files("worker.cli") / "rights" / f"{manifest}.yaml").read_text()
-    return (each for each in yaml.safe_load_all(text) if each)
+    return (document for document in yaml.safe_load_all(text) if document)
 
 
 def _granted(objects: Iterable[Any]) -> Iterator[Right]:
-    for each in objects:
-        namespace = each["metadata"].get("namespace", "") if each["kind"] == "Role" else ""
-        for rule in each.get("rules") or ():
+    for role in objects:
+        namespace = role["metadata"].get("namespace", "") if role["kind"] == "Role" else ""
+        for rule in role.get("rules") or ():
             for group, resource, verb in product(rule["apiGroups"], rule["resources"], rule["verbs"]):
                 yield Right(group, resource, verb, namespace)
 
 
-async def who(cluster: Cluster) -> str:
-    """The caller's user name on this cluster."""
+async def caller(cluster: Cluster) -> str:
+    """Returns the user name under which the command is logged in to this cluster."""
     answer = await cluster.create(_WHO, {"metadata": {}})
     return str(answer["status"]["userInfo"]["username"])
 
 
-async def checks(cluster: Cluster, settings: PeopleSettings, account: str, us: str) -> list[Check]:
-    """The product's rights on the management cluster.
+async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, caller_name: str) -> list[Check]:
+    """Checks that the product's ServiceAccount has its rights on the management cluster.
 
-    account  its ServiceAccount; if empty, the caller if it is one there, else the default
+    account  its name. If empty, the caller's own if that is a ServiceAccount of the product's namespace, else ACCOUNT
     """
     namespace = settings.operator_namespace
-    here = f"system:serviceaccount:{namespace}:"
-    account = account or (us.removeprefix(here) if us.startswith(here) else ACCOUNT)
-    user = here + account
+    prefix = f"system:serviceaccount:{namespace}:"
+    if not account:
+        account = caller_name.removeprefix(prefix) if caller_name.startswith(prefix) else ACCOUNT
+    user = prefix + account
     groups = ["system:serviceaccounts", f"system:serviceaccounts:{namespace}", "system:authenticated"]
-    subject = None if us == user else {"user": user, "groups": groups}
-    whose, manifest = f"ServiceAccount {namespace}/{account}", "deploy/rbac/management.yaml"
+    subject = None if caller_name == user else {"user": user, "groups": groups}
+    whose = f"ServiceAccount {namespace}/{account}"
+    manifest = "deploy/rbac/management.yaml"
     apply = f"kubectl apply --server-side -f {FILES / manifest}"
     remedy = f"helm upgrade the chart (rbac.create=true), or without Helm: {apply}"
-    found = await granted(AREA, cluster, needed_at_home(namespace), subject, whose, manifest, remedy)
+    results = await granted(AREA, cluster, needed_at_home(namespace), subject, whose, manifest, remedy)
     if settings.serve_planes:
-        rights = [each for each in _granted(_objects("planes")) if settings.planes_openbao_url or each.group == _OURS]
+        # The other rules of that file are for the secret store, which a plane gets only with OpenBao's address.
+        rights = [
+            right for right in _granted(_objects("planes")) if settings.planes_openbao_url or right.group == _OURS
+        ]
         manifest = "deploy/rbac/planes.yaml"
         remedy = f"helm upgrade the chart with planes.serve, or without Helm: kubectl apply -f {FILES / manifest}"
-        found += await granted(AREA, cluster, rights, subject, whose, manifest, remedy)
-    return list(dict.fromkeys(found))
+        results += await granted(AREA, cluster, rights, subject, whose, manifest, remedy)
+    return list(dict.fromkeys(results))
 
 
 async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], keystones: Sequence[str]) -> list[Check]:
@@ -141,11 +146,15 @@ async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], k
 async def granted(
     area: str, cluster: Cluster, rights: list[Right], subject: Object | None, whose: str, manifest: str, remedy: str
 ) -> list[Check]:
-    """Reports missing rights, one line per resource. Without a subject, checks the caller's rights."""
+    """Reports the rights that `subject` lacks, or that the caller lacks if `subject` is None.
+
+    whose     the subject's name in the report
+    manifest  the file that grants the rights
+    """
 
     async def may(right: Right) -> bool:
-        kind, spec = (_SUBJECT, subject) if subject else (_SELF, {})
-        answer = await cluster.create(kind, {"metadata": {}, "spec": {**spec, "resourceAttributes": right.attributes}})
+        spec = {**(subject or {}), "resourceAttributes": right.attributes}
+        answer = await cluster.create(_SUBJECT if subject else _SELF, {"metadata": {}, "spec": spec})
         return bool(answer["status"].get("allowed"))
 
     try:
@@ -155,24 +164,24 @@ async def granted(
             raise
         ask = "run the doctor with the right to create subjectaccessreviews, or in the worker's pod"
         return [warn(area, f"you may not ask what {whose} may do", ask)]
-    verbs_missing: dict[tuple[str, str], list[str]] = {}
-    for right, allowed in zip(rights, answers, strict=True):
-        if not allowed:
-            resource = right.resource + (f".{right.group}" if right.group else "")
-            verbs_missing.setdefault((resource, right.namespace), []).append(right.verb)
-    missing: dict[tuple[str, tuple[str, ...]], list[str]] = {}
-    for (resource, namespace), verbs in verbs_missing.items():
-        missing.setdefault((resource, tuple(verbs)), []).append(namespace)
-    return [
-        fail(
-            area,
-            f"{whose} may not {', '.join(verbs)} {resource}{_in(namespaces)}",
-            remedy,
-        )
-        for (resource, verbs), namespaces in missing.items()
-    ] or [ok(area, f"{whose} has all {len(rights)} rights of {manifest}")]
+    denied = [right for right, allowed in zip(rights, answers, strict=True) if not allowed]
+    if not denied:
+        return [ok(area, f"{whose} has all {len(rights)} rights of {manifest}")]
+    return [fail(area, f"{whose} may not {phrase}", remedy) for phrase in _phrases(denied)]
+
+
+def _phrases(rights: Sequence[Right]) -> list[str]:
+    """Returns texts such as `get, list secrets in namespace a, b`, one for each resource and set of verbs."""
+    verbs_by_place: dict[tuple[str, str], list[str]] = {}
+    for right in rights:
+        resource = f"{right.resource}.{right.group}" if right.group else right.resource
+        verbs_by_place.setdefault((resource, right.namespace), []).append(right.verb)
+    namespaces_by_action: dict[str, list[str]] = {}
+    for (resource, namespace), verbs in verbs_by_place.items():
+        namespaces_by_action.setdefault(f"{', '.join(verbs)} {resource}", []).append(namespace)
+    return [action + _in(namespaces) for action, namespaces in namespaces_by_action.items()]
 
 
 def _in(namespaces: Iterable[str]) -> str:
-    named = ", ".join(each for each in namespaces if each)
+    named = ", ".join(namespace for namespace in namespaces if namespace)
     return f" in namespace {named}" if named else ""

@@ -44,9 +44,12 @@ async def checks(management: Cluster, planes: list[ControlPlane], orders: Sequen
 
 
 async def _has_store(management: Cluster, plane: ControlPlane) -> bool:
-    kind, name = STORE_KINDS.get(plane.store_ref["kind"]), plane.store_ref["name"]
+    kind = STORE_KINDS.get(plane.store_ref["kind"])
+    if kind is None:
+        return False
+    namespace = plane.namespace if kind is SECRET_STORE else None
     with suppress(NotServed):
-        return bool(kind and await management.get(kind, plane.namespace if kind is SECRET_STORE else None, name))
+        return bool(await management.get(kind, namespace, plane.store_ref["name"]))
     return False
 
 
@@ -67,34 +70,37 @@ async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Or
         names = [f"{namespace}/{ref['name']}".removeprefix("/") for namespace in of]
         return f"{plane.key}: {kind.kind} {some(names)}"
 
-    found = []
+    checks = []
     if missing := [namespace for namespace in namespaces if namespace not in stores]:
         own = [order for order in needing if order.control_plane == plane.key]
-        hits_all = missing[0] in ("", plane.namespace)
+        hits_all = missing[0] in ("", plane.namespace)  # the cluster-wide store, or the plane's own
         affected = [order for order in own if hits_all or order.namespace in missing]
         fact = f"{subject(missing)} does not exist"
-        found.append(systems.absence(AREA, fact, systems.STORE_DISABLES, affected, _NO_STORE))
+        checks.append(systems.absence(AREA, fact, systems.STORE_DISABLES, affected, _NO_STORE))
     faults: dict[str, list[str]] = {}
     for namespace in namespaces:
-        if namespace in stores and (message := not_ready(stores[namespace])):
+        message = not_ready(stores[namespace]) if namespace in stores else ""
+        if message:
             faults.setdefault(message, []).append(namespace)
     remedy = "see External Secrets and OpenBao: is it unsealed, and does it know the store's login?"
-    found += [fail(AREA, f"{subject(where)} is not Ready: {message}", remedy) for message, where in faults.items()]
+    checks += [fail(AREA, f"{subject(where)} is not Ready: {message}", remedy) for message, where in faults.items()]
 
     place = f" in {some(namespaces)}" if kind is SECRET_STORE else ""
-    return found or [ok(AREA, f"{plane.key}: {kind.kind} {ref['name']} is Ready{place}")]
+    return checks or [ok(AREA, f"{plane.key}: {kind.kind} {ref['name']} is Ready{place}")]
 
 
 async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Check]:
-    """Every OpenBao that a plane's store names, once."""
-    servers, unusable = set(), []
+    """Checks the health of every OpenBao that a plane's store names, each server once."""
+    servers = set()
+    unusable = []
     for plane in planes:
         try:
             servers.add((await bao_of(management, plane.store_ref, plane.namespace)).server)
         except OpenBaoError as error:
-            unusable += [fail(AREA, f"{plane.key}: {error}")] if plane.issues_credentials else []
-    found = await asyncio.gather(*map(health, sorted(servers)))
-    return [*unusable, *(check for one in found for check in one)]
+            if plane.issues_credentials:  # only for databases does the worker itself talk to OpenBao
+                unusable.append(fail(AREA, f"{plane.key}: {error}"))
+    results = await asyncio.gather(*map(health, sorted(servers)))
+    return [*unusable, *(check for result in results for check in result)]
 
 
 _DECLINES = "OpenBao at {} listens and requires a client certificate, so its seal was not checked"
@@ -108,7 +114,8 @@ async def health(server: str) -> list[Check]:
             aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_SECONDS)) as session,
             session.get(f"{server}/v1/sys/health", ssl=False, params={"standbyok": "true"}) as answer,
         ):
-            status, body = answer.status, await answer.text()
+            status = answer.status
+            body = await answer.text()
     except aiohttp.ClientSSLError:
         return [skip(AREA, _DECLINES.format(server))]
     except (aiohttp.ClientConnectorError, TimeoutError) as error:
@@ -134,8 +141,10 @@ def _version(body: str) -> str:
 
 
 def not_ready(raw: Object) -> str:
-    """The controller's explanation of why the object is not Ready. Empty if it is Ready."""
+    """Returns the controller's message on why the object is not Ready. Empty if it is Ready."""
     ready = find(conditions_of(raw), "Ready")
     if ready is None:
         return "its controller has not reported on it yet"
-    return "" if ready.status == "True" else ready.message or ready.reason
+    if ready.status == "True":
+        return ""
+    return ready.message or ready.reason

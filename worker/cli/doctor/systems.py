@@ -19,7 +19,7 @@ STORE_DISABLES = (
 
 
 def needs_store(order: Order) -> bool:
-    """A user's status shows whether the worker backs it up, so the doctor needs no setting for that."""
+    """True if the order needs a secret store. A user needs one only with backups, which its reason shows."""
     return _is_database(order) or bool(order.spec.get("account")) or "SecretStoreNotReady" in order.reasons
 
 
@@ -32,8 +32,12 @@ def _needs_roles(order: Order) -> bool:
     return order.kind in with_role or bool((order.spec.get("account") or {}).get("roles"))
 
 
-class System(NamedTuple):
-    """`disables` names the orders for which `needed_by` is True."""
+class OptionalSystem(NamedTuple):
+    """An operator that only some orders need.
+
+    resources  its kinds
+    disables   the orders for which `needed_by` is True, in words
+    """
 
     name: str
     resources: tuple[Kind, ...]
@@ -43,32 +47,32 @@ class System(NamedTuple):
 
 
 SYSTEMS = (
-    System(
+    OptionalSystem(
         "K-ORC's RoleAssignment",
         (kinds.KORC_ROLE_ASSIGNMENT,),
         "KeystoneRoleAssignment, KeystoneApplicationCredential, and KeystoneService with roles",
         _needs_roles,
         "install a K-ORC that is newer than 2.6.0",
     ),
-    System(
+    OptionalSystem(
         "K-ORC's Group",
         (kinds.KORC_KEYSTONE_GROUP,),
         "KeystoneRoleAssignment for a group",
         lambda order: order.kind == kinds.KEYSTONE_ROLE_ASSIGNMENT.kind and "group" in order.spec,
         "install all CustomResourceDefinitions of K-ORC",
     ),
-    System(
+    OptionalSystem(
         "External Secrets",
         (kinds.SECRET_STORE, kinds.PUSH_SECRET, kinds.EXTERNAL_SECRET, kinds.VAULT_DYNAMIC_SECRET),
         STORE_DISABLES,
         needs_store,
         "install External Secrets with its generators; users and credentials do without it by backup.enabled=false",
     ),
-    System("cert-manager", (kinds.CERTIFICATE,), "MariaDBDatabase", _is_database, "install cert-manager"),
-    System(
+    OptionalSystem("cert-manager", (kinds.CERTIFICATE,), "MariaDBDatabase", _is_database, "install cert-manager"),
+    OptionalSystem(
         "mariadb-operator", (kinds.MARIADB, kinds.DATABASE), "MariaDBDatabase", _is_database, "install mariadb-operator"
     ),
-    System(
+    OptionalSystem(
         "RabbitMQ",
         (kinds.RABBITMQ_CLUSTER, kinds.BROKER_VHOST, kinds.BROKER_USER, kinds.BROKER_PERMISSION),
         "RabbitMQVhost",
@@ -81,21 +85,22 @@ OPTIONAL = frozenset({kinds.KORC_REGION, *(resource for system in SYSTEMS for re
 
 
 def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
-    """One line for each system that lacks a kind."""
-    found = []
+    """Returns one result for each system that lacks a CRD. `unserved` are the kinds that the cluster lacks."""
+    results = []
     for system in SYSTEMS:
-        missing = [each for each in system.resources if each in unserved]
+        missing = [kind for kind in system.resources if kind in unserved]
         if len(missing) == len(system.resources):
             state = "is not installed"
         else:
-            state = f"does not serve {', '.join(f'{each.kind} ({each.api_version})' for each in missing)}"
+            state = f"does not serve {', '.join(f'{kind.kind} ({kind.api_version})' for kind in missing)}"
         if missing:
             needing = list(filter(system.needed_by, orders))
-            found.append(absence(AREA, f"{system.name} {state}", system.disables, needing, system.remedy))
-    return found
+            results.append(absence(AREA, f"{system.name} {state}", system.disables, needing, system.remedy))
+    return results
 
 
 def absence(area: str, fact: str, disables: str, needing: Sequence[Order], remedy: str) -> Check:
+    """Returns a failure if any order is `needing` what is absent, and otherwise a warning."""
     text = f"{fact}, which disables {disables}"
     if not needing:
         return warn(area, f"{text}; no order needs it")

@@ -1,4 +1,4 @@
-"""Temporal: the search attributes, workers that poll and answer, and a run for every order.
+"""Checks that Temporal has the search attributes, workers that poll and answer, and a run for every order.
 
 Workers are tested with a query, because Temporal's list of pollers can be minutes old. The worker that answers
 then polls again, which distinguishes it from the stopped workers on that list.
@@ -17,8 +17,8 @@ from temporalio.service import RPCError, RPCStatusCode
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.explain import runs
-from worker.cli.orders import TARGETS, Listed, age
-from worker.cli.reach import PeopleSettings
+from worker.cli.orders import TARGETS, Listed, Order, age
+from worker.cli.reach import CommandLineSettings
 from worker.encryption import CannotOpen
 from worker.runtime import temporal
 from worker.runtime.temporal import TemporalUnusable
@@ -34,22 +34,22 @@ _ANSWER = timedelta(seconds=5)
 _START = "start `c5c3-orders worker` with C5C3_TEMPORAL_ADDRESS, namespace and task queue as here"
 
 
-async def checks(client: Client, settings: PeopleSettings) -> list[Check]:
-    """Checks a server that is reachable and has the namespace."""
+async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
+    """Checks the search attributes, the workers and the task queue of a Temporal that has answered."""
     where = f"Temporal at {settings.temporal_address}, namespace {settings.temporal_namespace}"
-    found = [ok(AREA, f"{where}, answers")]
+    results = [ok(AREA, f"{where}, answers")]
     try:
         await temporal.check_search_attributes(client)
-        found.append(ok(AREA, "the search attributes are there"))
+        results.append(ok(AREA, "the search attributes are there"))
     except TemporalUnusable as error:
         text, _, remedy = str(error).partition(": ")
-        found.append(fail(AREA, text, remedy))
-    found.append(await _workers(client, settings.task_queue))
-    return found + await stranded(client, settings.task_queue)
+        results.append(fail(AREA, text, remedy))
+    results.append(await _workers(client, settings.task_queue))
+    return results + await stranded(client, settings.task_queue)
 
 
 def unprotected(client: Client) -> list[Check]:
-    """A warning if an external Temporal has accepted the doctor without TLS and without an API key."""
+    """Warns if Temporal has accepted the doctor's connection without TLS and without an API key."""
     config = client.service_client.config
     if config.tls or config.api_key:
         return []
@@ -62,7 +62,8 @@ def unprotected(client: Client) -> list[Check]:
 
 
 async def stranded(client: Client, task_queue: str) -> list[Check]:
-    query = f'ExecutionStatus = "Running" AND {search.KIND.name} IS NOT NULL AND TaskQueue != "{task_queue}"'
+    """Reports open runs on another task queue, which no worker of this installation serves."""
+    query = search.stranded_query(task_queue)
     async for run in client.list_workflows(query, page_size=1, limit=1):
         count = (await client.count_workflows(query)).count
         text = f"runs on another task queue than {task_queue}: {count}, such as {run.id} on {run.task_queue}"
@@ -75,6 +76,7 @@ async def stranded(client: Client, task_queue: str) -> list[Check]:
 
 
 async def _workers(client: Client, task_queue: str) -> Check:
+    """Checks that a worker answers a query of one open run, and names the workers that have polled since."""
     polling = await runs.pollers(client, task_queue)
     if not polling:
         return fail(AREA, f"no worker polls the task queue {task_queue}", _START)
@@ -82,8 +84,8 @@ async def _workers(client: Client, task_queue: str) -> Check:
     async for run in client.list_workflows(_OPEN.format(task_queue), page_size=1, limit=1):
         # A query goes to the queue of the worker that has the run in memory, which the history names.
         events = (await client.get_workflow_handle(run.id).fetch_history()).events
-        queues = [each.workflow_task_scheduled_event_attributes.task_queue for each in events]
-        own = next((each for each in reversed(queues) if each.name), task_queue)
+        queues = [event.workflow_task_scheduled_event_attributes.task_queue for event in events]
+        own = next((queue for queue in reversed(queues) if queue.name), task_queue)
         before = max(map(_polled, [*polling, *await runs.pollers(client, own)]))
         began = time.monotonic()
         try:
@@ -97,7 +99,7 @@ async def _workers(client: Client, task_queue: str) -> Check:
             return fail(AREA, f"no worker answers for {run.id} ({message}); {last}", _START)
         text = f"workers poll {task_queue} and answer ({time.monotonic() - began:.2f} s)"
         after = [*await runs.pollers(client, task_queue), *await runs.pollers(client, own)]
-        names = ", ".join(sorted({_named(each) for each in after if _polled(each) > before}))
+        names = ", ".join(sorted({_named(poller) for poller in after if _polled(poller) > before}))
         return ok(AREA, f"{text}: {names}" if names else text)
     return skip(AREA, f"no run is open to test a worker with; {last}")
 
@@ -112,37 +114,47 @@ def _named(poller: PollerInfo) -> str:
 
 
 async def runs_of(client: Client, task_queue: str, listed: Listed) -> list[Check]:
-    """Whether every order has a run, and every run an order."""
+    """Checks that every order has an open run, and every open run an order."""
+    # Temporal's list lags, so each mismatch is confirmed by its workflow id.
     running = {run.id async for run in client.list_workflows(_OPEN.format(task_queue))}
-    young = datetime.now(UTC) - _YOUNG
-    served = [each for each in listed.orders if not each.deleting or each.finalized]
-    alone = [each.ref for each in served if each.ref.workflow_id not in running and (each.created or young) < young]
-    # Visibility lags, so each mismatch is confirmed by workflow id.
-    alone = [ref for ref in alone if not await _is_open(client, ref.workflow_id)]
-    found = [
-        fail(
-            AREA,
-            f"{ref.kind} {ref.key}{f' on {ref.cluster}' if ref.cluster else ''} has no run, so it is not served",
-            "the watcher replaces a cancelled or terminated run within seconds; otherwise check its /readyz and its"
-            " log. To stop an order, use `c5c3-orders pause`",
-        )
-        for ref in alone
-    ]
-    unread = {each.cluster for each in listed.unread}
-    if any(each.what == TARGETS for each in listed.unread):
-        unread |= {id_.partition("@")[2] for id_ in running}
-    there = {each.ref.workflow_id for each in listed.orders}
-    running = {id_ for id_ in running if not id_.startswith(f"{CONTROL_PLANE.kind}:")}  # planes have their own checks
-    gone = [id_ for id_ in running - there if _ours(id_, unread) and await _is_open(client, id_)]
-    found += [
-        warn(AREA, f"the run {id_} is open, and its order is not there", _END.format(id_)) for id_ in sorted(gone)
-    ]
-    return found or [ok(AREA, f"each of {len(served)} orders has a run, and no run is left without its order")]
+    served = [order for order in listed.orders if order.needs_run]
+    checks = await _orders_without_run(client, served, running)
+    checks += await _runs_without_order(client, listed, running)
+    return checks or [ok(AREA, f"each of {len(served)} orders has a run, and no run is left without its order")]
 
 
-_END = (
-    "the watcher signals it at its next start, and it ends; or: temporal workflow signal --workflow-id {} --name resync"
-)
+async def _orders_without_run(client: Client, served: Sequence[Order], running: set[str]) -> list[Check]:
+    remedy = (
+        "the watcher replaces a cancelled or terminated run within seconds; otherwise check its /readyz and its"
+        " log. To stop an order, use `c5c3-orders pause`"
+    )
+    young_since = datetime.now(UTC) - _YOUNG
+    checks = []
+    for order in served:
+        ref = order.ref
+        if ref.workflow_id in running or order.created is None or order.created >= young_since:
+            continue
+        if not await _is_open(client, ref.workflow_id):
+            where = f" on {ref.cluster}" if ref.cluster else ""
+            checks.append(fail(AREA, f"{ref.kind} {ref.key}{where} has no run, so it is not served", remedy))
+    return checks
+
+
+async def _runs_without_order(client: Client, listed: Listed, running: set[str]) -> list[Check]:
+    unread_clusters = {failure.cluster for failure in listed.unread}
+    if any(failure.what == TARGETS for failure in listed.unread):  # no target cluster was read
+        unread_clusters |= {workflow_id.partition("@")[2] for workflow_id in running}
+    checks = []
+    for workflow_id in sorted(running - {order.ref.workflow_id for order in listed.orders}):
+        if workflow_id.startswith(f"{CONTROL_PLANE.kind}:"):
+            continue  # planes are not listed here, and have their own checks
+        if _ours(workflow_id, unread_clusters) and await _is_open(client, workflow_id):
+            remedy = (
+                "the watcher signals it at its next start, and it ends; or: temporal workflow signal --workflow-id"
+                f" {workflow_id} --name resync"
+            )
+            checks.append(warn(AREA, f"the run {workflow_id} is open, and its order is not there", remedy))
+    return checks
 
 
 async def _is_open(client: Client, workflow_id: str) -> bool:
@@ -155,8 +167,8 @@ async def _is_open(client: Client, workflow_id: str) -> bool:
     return described.close_time is None
 
 
-def _ours(workflow_id: str, unread: Sequence[str] | set[str]) -> bool:
-    """True if the id belongs to an order on a cluster that could be read."""
+def _ours(workflow_id: str, unread: set[str]) -> bool:
+    """True if the id is an order's, and that order's cluster is not among those that could not be read."""
     try:
         ref = OrderRef.parse(workflow_id)
     except ValueError:

@@ -25,7 +25,7 @@ WORKLOADS = (Kind("apps", "v1", "deployments", "Deployment"), Kind("apps", "v1",
 
 
 @dataclass(frozen=True)
-class System:
+class SupportedSystem:
     """A system and its supported versions.
 
     newest  a minor version, with all its patch releases
@@ -42,30 +42,31 @@ class System:
         return self.oldest if self.oldest == self.newest else f"{self.oldest} to {self.newest}"
 
     def checks(self, version: str, source: str) -> list[Check]:
-        """One check of the version, or no check if the text is not a version."""
-        numbers, found = _numbers(version), f"{self.name} {version} ({source})"
+        """Returns one result for the version, or none if the text is not a version. `source` is where it was read."""
+        numbers = _numbers(version)
+        subject = f"{self.name} {version} ({source})"
         if not numbers:
             return []
         if numbers < _numbers(self.oldest):
-            return [warn(AREA, f"{found} is older than supported", f"upgrade it ({self.supported})")]
+            return [warn(AREA, f"{subject} is older than supported", f"upgrade it ({self.supported})")]
         if numbers[:2] > _numbers(self.newest):
             remedy = f"use {self.supported}, or try orders on a test cluster first"
-            return [warn(AREA, f"{found} is newer than supported", remedy)]
-        return [ok(AREA, f"{found} is supported")]
+            return [warn(AREA, f"{subject} is newer than supported", remedy)]
+        return [ok(AREA, f"{subject} is supported")]
 
 
-KUBERNETES = System("Kubernetes", "1.30", "1.37")
-TEMPORAL = System("Temporal", "1.29.1", "1.32")
-OPENBAO = System("OpenBao", "2.6.2", "2.7", ("openbao", "openbao-ubi"))
+KUBERNETES = SupportedSystem("Kubernetes", "1.30", "1.37")
+TEMPORAL = SupportedSystem("Temporal", "1.29.1", "1.32")
+OPENBAO = SupportedSystem("OpenBao", "2.6.2", "2.7", ("openbao", "openbao-ubi"))
 SYSTEMS = (
     KUBERNETES,
     TEMPORAL,
-    System("K-ORC", "2.6", "3.0", ("openstack-resource-controller",)),
-    System("External Secrets", "0.16.2", "2.9", ("external-secrets",)),
+    SupportedSystem("K-ORC", "2.6", "3.0", ("openstack-resource-controller",)),
+    SupportedSystem("External Secrets", "0.16.2", "2.9", ("external-secrets",)),
     OPENBAO,
-    System("cert-manager", "1.21", "1.21", ("cert-manager-controller",)),
-    System("mariadb-operator", "26.6", "26.6", ("mariadb-operator",)),
-    System("RabbitMQ topology operator", "1.20", "1.20", ("messaging-topology-operator",)),
+    SupportedSystem("cert-manager", "1.21", "1.21", ("cert-manager-controller",)),
+    SupportedSystem("mariadb-operator", "26.6", "26.6", ("mariadb-operator",)),
+    SupportedSystem("RabbitMQ topology operator", "1.20", "1.20", ("messaging-topology-operator",)),
 )
 
 
@@ -83,15 +84,15 @@ async def of_temporal(client: Client) -> list[Check]:
 
 
 async def of_workloads(cluster: Cluster) -> list[Check]:
-    """One check for each version of a system. An operator often runs one image in several workloads."""
-    sources: dict[tuple[System, str], str] = {}
+    """Checks each version that a Deployment or StatefulSet runs. An image that several run is checked once."""
+    sources: dict[tuple[SupportedSystem, str], str] = {}
     for kind in WORKLOADS:
         with suppress(ClusterError):
             async for page in cluster.pages(kind):
                 for workload in page["items"]:
                     meta = workload["metadata"]
-                    for found in _running(workload):
-                        sources.setdefault(found, f"{kind.kind} {meta['namespace']}/{meta['name']}")
+                    for running in _running(workload):
+                        sources.setdefault(running, f"{kind.kind} {meta['namespace']}/{meta['name']}")
     return [check for (system, version), source in sources.items() for check in system.checks(version, source)]
 
 
@@ -103,21 +104,24 @@ async def no_deployments(cluster: Cluster) -> bool:
 
 
 def unknown(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
-    """One line for all systems whose version is in none of the checks. No warning if there is no image to read."""
-    texts = [each.text for each in checks if each.area == AREA]
-    systems = [each for each in SYSTEMS if not any(text.startswith(each.name) for text in texts)]
+    """Returns one result for all systems whose version none of the `checks` has found.
+
+    outside  the operators run outside the cluster, so there is no image to read and no warning
+    """
+    texts = [check.text for check in checks if check.area == AREA]
+    systems = [system for system in SYSTEMS if not any(text.startswith(system.name) for text in texts)]
     if not systems:
         return []
-    names = ", ".join(each.name for each in systems)
-    if outside and all(each.images for each in systems):
+    names = ", ".join(system.name for system in systems)
+    if outside and all(system.images for system in systems):
         return [skip(AREA, f"not compared, because they run outside the cluster: {names}")]
-    ranges = ", ".join(f"{each.name} {each.supported}" for each in systems)
+    ranges = ", ".join(f"{system.name} {system.supported}" for system in systems)
     remedy = f"supported are {ranges}; images are read only if you may list Deployments and StatefulSets"
     return [warn(AREA, f"unknown versions: {names}", remedy)]
 
 
-def _running(workload: Object) -> Iterator[tuple[System, str]]:
-    """The system in a workload's first container. Sidecars do not count: MariaDB pods have the operator's image."""
+def _running(workload: Object) -> Iterator[tuple[SupportedSystem, str]]:
+    """Yields the system and version of a workload's first container. MariaDB's sidecar has the operator's image."""
     if workload["spec"].get("replicas") == 0:
         return
     image = workload["spec"]["template"]["spec"]["containers"][0].get("image", "")
@@ -127,6 +131,6 @@ def _running(workload: Object) -> Iterator[tuple[System, str]]:
 
 
 def _numbers(version: str) -> tuple[int, ...]:
-    """(1, 30, 2) for `v1.30.2-eks-1`; empty for `latest` or a commit."""
-    found = re.match(r"v?(\d{1,9}(\.\d{1,9}){1,2})", version)
-    return tuple(map(int, found[1].split("."))) if found else ()
+    """Returns (1, 30, 2) for `v1.30.2-eks-1`, and nothing for `latest` or a commit."""
+    match = re.match(r"v?(\d{1,9}(\.\d{1,9}){1,2})", version)
+    return tuple(map(int, match[1].split("."))) if match else ()

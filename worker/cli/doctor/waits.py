@@ -1,10 +1,14 @@
-"""Orders that wait for Keystone or for a requested rotation. They may read Ready, because the old credential works."""
+"""Warns about orders that are frozen, or that wait for Keystone or for a requested rotation.
+
+Their tenants may not notice, because the delivered credentials keep working.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from worker.cli.doctor.check import Check, warn
+from worker.cli.explain.remedies import remedy
 from worker.cli.orders import Order, conditions_of
 from worker.cli.plane.names import some
 from workflows.api.kinds import KORC_GROUP
@@ -16,16 +20,19 @@ AREA = "orders"
 
 
 def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
-    """One line for each kind of wait, because an outage concerns many orders."""
+    """Returns one warning for each cause, because an outage concerns many orders."""
     served = [order for order in orders if order.kind in registry.resources]
     unanswered = [order for order in served if _waits_for_keystone(order, registry[order.kind])]
     unrotated = [order for order in served if _waits_for_rotation(order, registry[order.kind])]
-    found = []
+    warnings = []
     if unanswered:
-        found.append(_warning("Keystone does not answer K-ORC's requests for", unanswered))
+        warnings.append(_warning("Keystone does not answer K-ORC's requests for", unanswered))
     if unrotated:
-        found.append(_warning("a requested rotation has not replaced the credential of", unrotated))
-    return found
+        warnings.append(_warning("a requested rotation has not replaced the credential of", unrotated))
+    if frozen := [order for order in served if _is_frozen(order)]:
+        fact = "these orders lack their plane's consent and are frozen, so nothing is created, rotated or repaired:"
+        warnings.append(_warning(fact, frozen))
+    return warnings
 
 
 def _warning(fact: str, orders: Sequence[Order]) -> Check:
@@ -33,17 +40,28 @@ def _warning(fact: str, orders: Sequence[Order]) -> Check:
     return warn(AREA, f"{fact} {some(names)}", f"c5c3-orders explain {names[0]}")
 
 
+def _is_frozen(order: Order) -> bool:
+    """True if the plane does not consent to the order. A namespace that is revoked has a check of its own."""
+    if order.deleting:
+        return False  # a frozen order can be deleted
+    entries = (remedy(order.kind, condition.type, condition.reason) for condition in conditions_of(order.raw))
+    return any(entry is not None and entry.frozen for entry in entries)
+
+
 def _waits_for_keystone(order: Order, kind: OrderKind) -> bool:
-    """The conditions quote K-ORC's error. A failed step has a reason of its own, and quotes another server's."""
+    """True if a condition quotes an error of K-ORC which shows that Keystone does not answer."""
     if not any(children.resource.group == KORC_GROUP for children in kind.children):
         return False
     conditions = conditions_of(order.raw)
-    if any(each.reason.endswith("Error") for each in conditions):
-        return False
-    return any(korc.reports_outage(each.message) for each in conditions if "External Secrets" not in each.message)
+    if any(condition.reason.endswith("Error") for condition in conditions):
+        return False  # a step has failed, and its message quotes the API server or OpenBao
+    # A network error of External Secrets reads like one of K-ORC.
+    messages = [condition.message for condition in conditions if "External Secrets" not in condition.message]
+    return any(map(korc.reports_outage, messages))
 
 
 def _waits_for_rotation(order: Order, kind: OrderKind) -> bool:
+    """True if the spec or an annotation asks for a new credential, and the order still has the old one."""
     if kind.credential is None or order.deleting:
         return False
     if kind.rotation is not None and kind.rotation.upcoming(order.spec, order.status).requested:

@@ -54,7 +54,7 @@ class ExplainedChild(Model):
 
 @dataclass(frozen=True)
 class Place:
-    """Kinds to list in a namespace (None for all), filtered by label if `labelled`."""
+    """Where to look for children: these kinds in a namespace (None for all), by the order's labels if `labelled`."""
 
     cluster: Cluster
     namespace: str | None

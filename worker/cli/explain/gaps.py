@@ -24,7 +24,10 @@ class Gaps:
 
     @contextmanager
     def reading(self, part: str, *, own_login: bool = True) -> Iterator[None]:
-        """Records the block's error. A refusal of a registration's login is a failure."""
+        """Records an error of the block instead of raising it.
+
+        own_login  False if the block logs in with a target cluster's registration. Its 403 is a failure
+        """
         try:
             yield
         except Exception as error:
@@ -35,10 +38,11 @@ class Gaps:
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """The lines for people. Hidden parts are left out, because every tenant has them."""
+        """Returns the lines to print on stderr. Hidden parts are left out, because every tenant has some."""
         return (*(f"{part} could not be read: {error}" for part, error in self.failed.items()), *self.notes)
 
     @property
     def lines(self) -> tuple[str, ...]:
+        """Returns the lines for the field `unread` of JSON and YAML, which also name the hidden parts."""
         hidden = [f"not shown, because you have no access: {', '.join(sorted(self.hidden))}"] if self.hidden else []
         return (*self.problems, *hidden)

@@ -47,7 +47,7 @@ class ExplainedCondition(Model):
 
 
 class CredentialDates(Model):
-    """The generation and dates of an order's credential, as far as its status has them."""
+    """The generation and the dates of an order's credential, as far as its status has them."""
 
     generation: int | None = None
     last_rotation: datetime | None = None
@@ -212,8 +212,9 @@ async def _run(reach: Reach, ref: OrderRef, order: Order | None, gaps: Gaps) -> 
     # Another installation may have an order of the same name, and so a run with the same workflow id.
     is_proven = order is not None and order.uid in run.order_uids
     if not is_proven and not is_named:
-        return None, False
-    if not is_proven and order is not None and run.order_uids and run.status == "Running":
+        return None, False  # a server at the default address may be anybody's
+    serves_another = not is_proven and order is not None and bool(run.order_uids)
+    if serves_another and run.status == "Running":
         gaps.notes.append(f"the steps are not shown: the run in Temporal at {address} is another order's of this name")
         return None, False
     return run.model_copy(update={"link": reach.link(ref.workflow_id, run.run_id)}), run.status != "Running"

@@ -84,8 +84,8 @@ class ExplainedRun(Model):
 
     @property
     def order_uids(self) -> set[str]:
-        """The uids of the orders that these reconciliations have read."""
-        return {step.read_uid for one in self.passes for step in one.steps if step.read_uid}
+        """Returns the uids of the orders that these reconciliations have read. A re-created order has another."""
+        return {step.read_uid for reconciliation in self.passes for step in reconciliation.steps if step.read_uid}
 
 
 async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> ExplainedRun | None:
@@ -124,6 +124,7 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Explai
 
 
 def _untaken(described: DescribeWorkflowExecutionResponse) -> datetime | None:
+    """Returns since when the run's next task has been waiting for a worker. None if no task waits."""
     task = described.pending_workflow_task
     waits = task.state == PendingWorkflowTaskState.PENDING_WORKFLOW_TASK_STATE_SCHEDULED
     return task.original_scheduled_time.ToDatetime(UTC) if waits else None
@@ -131,7 +132,7 @@ def _untaken(described: DescribeWorkflowExecutionResponse) -> datetime | None:
 
 async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> list[Reconciliation]:
     """Returns the reconciliations in one run's history, oldest first."""
-    ends = {scheduled: event for event in events if (scheduled := _scheduled_by(event))}
+    ends = {_scheduled_by(event): event for event in events if _scheduled_by(event)}
     attempts = {
         event.activity_task_started_event_attributes.scheduled_event_id: int(
             event.activity_task_started_event_attributes.attempt
@@ -167,6 +168,7 @@ def _scheduled_by(event: HistoryEvent) -> int:
 
 
 def _cause(event: HistoryEvent) -> list[str]:
+    """Describes a start, a signal or an update, such as `resync from c5c3-orders`. Empty for other events."""
     if event.HasField("workflow_execution_signaled_event_attributes"):
         signal = event.workflow_execution_signaled_event_attributes
         return [f"{signal.signal_name} from {signal.identity.partition('@')[0] or 'somebody'}"]

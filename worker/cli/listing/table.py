@@ -57,6 +57,13 @@ class Table:
         self._layout = next((layout for layout in _LAYOUTS if self._fits(rows, layout)), _LAYOUTS[-1])
         self._widths = self._column_widths(rows, self._layout)
 
+    def has_room_for(self, row: Row) -> bool:
+        """False if a later row, as `list --watch` gets it, needs a narrower layout than the first rows did."""
+        if self._layout == _LAYOUTS[-1]:
+            return True  # there is none
+        widths = self._column_widths([row], self._layout)
+        return _total([max(widths[title], self._widths[title]) for title in widths]) <= self._width
+
     def header(self) -> Text:
         line = show.aligned([Text(title) for title in self._widths], list(self._widths.values()))
         line.rstrip()
@@ -93,8 +100,11 @@ class Table:
         }
 
     def _fits(self, rows: Sequence[Row], layout: _Layout) -> bool:
-        widths = self._column_widths(rows, layout)
-        return sum(widths.values()) + show.GAP * (len(widths) - 1) <= self._width
+        return _total(list(self._column_widths(rows, layout).values())) <= self._width
+
+
+def _total(widths: Sequence[int]) -> int:
+    return sum(widths) + show.GAP * (len(widths) - 1)
 
 
 def _cell(row: Row, title: str, layout: _Layout) -> str:

@@ -32,7 +32,7 @@ class OrderEvent(Model):
 
 
 class EventPrinter:
-    """Prints the first list, and then events. Columns only grow, because printed lines cannot be realigned."""
+    """Prints the first list, and then events. A row that does not fit the columns so far begins a new table."""
 
     def __init__(self, first: Sequence[Order], output: str, namespace: str) -> None:
         self._output = output
@@ -56,6 +56,9 @@ class EventPrinter:
             row = row_of(event.order)
             if event.type == "DELETED":
                 row = {**row, "READY": "False", "REASON": "Deleted", "MESSAGE": ""}
+            if not self._table.has_room_for(row):
+                self._table = Table([row], self._out.width)
+                self._out.print(self._table.header())
             self._out.print(*self._table.render(row), sep="\n")
 
 

@@ -28,7 +28,6 @@ from workflows.api import probed
 from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, NAMESPACE
 from workflows.api.meta import Model
-from workflows.registry import REGISTRY
 
 _ATTEMPTS = 30
 _KEYSTONE_SECONDS = 5
@@ -78,7 +77,7 @@ def run(
     """Runs `assign` or `unassign`. Prints its result on stdout, and its notes on stderr. Raises NotDone."""
 
     async def connected() -> tuple[Edited, list[str]]:
-        async with Reach(REGISTRY, settings(), kubeconfig, context) as reach:
+        async with Reach(None, settings(), kubeconfig, context) as reach:
             management = (await reach.clusters()).management
             return await command(_Target(reach, management, namespace, name, dry_run), **given)
 
@@ -144,7 +143,7 @@ async def _read(target: _Target) -> Object:
 
 
 async def _write(target: _Target, edit: Callable[[Consents], None]) -> tuple[Edited, Object]:
-    """The result, and the plane after the edit."""
+    """Applies `edit` to the live plane, again after a conflict. Returns the result and the plane as it is then."""
     key = f"{target.namespace}/{target.name}"
     for attempt in range(_ATTEMPTS):
         plane = await _read(target)
@@ -210,7 +209,7 @@ async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequen
 
 
 async def _missing_places(target: _Target, edited: Edited) -> list[str]:
-    """Warns about typing errors. The user may lack the rights for that."""
+    """Warns about newly assigned namespaces and clusters that do not exist, if the user may list them."""
     added = [change for change in edited.changes if change.effect in (Effect.ASSIGNED, Effect.SERVICES_ALLOWED)]
     warnings = []
     if namespaces := {change.namespace for change in added if not change.cluster}:
@@ -240,6 +239,7 @@ def _consequences(edited: Edited) -> list[str]:
 
 
 def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[str]:
+    """Warns about each of these namespaces that may still order KeystoneServices."""
     warnings = []
     for namespace in filter(plane.registers, dict.fromkeys(namespaces)):
         if namespace in plane.spec.korc.service_registrations.allowed_namespaces:
@@ -251,6 +251,7 @@ def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[
 
 
 def _tool_warning(edited: Edited, plane: Object) -> list[str]:
+    """Warns if a GitOps tool or Helm manages the plane, and so may undo the edit."""
     meta = plane["metadata"]
     managers = [entry.get("manager") for entry in meta.get("managedFields") or ()]
     marks = {*(meta.get("labels") or ()), *(meta.get("annotations") or ()), *managers}

@@ -28,7 +28,7 @@ _SECONDS = 10
 
 @dataclass(frozen=True)
 class Authority:
-    """`pem` is empty if the plane needs no CA. `summary` is for people."""
+    """The CA certificates for a plane. `pem` is empty if it needs none, and `summary` describes them to the user."""
 
     pem: str
     summary: str
@@ -47,7 +47,7 @@ def check(path: str) -> None:
 
 
 def whole(path: str) -> Authority:
-    """All certificates of the bundle, without a private key that the file may have. Raises NotDone."""
+    """Returns all certificates of the bundle, without a private key that the file may have. Raises NotDone."""
     pem = _certificates(path)
     if not _fits(pem):
         raise NotDone(f"--whole-cacert needs a file with at most 128 KiB of certificates, which {path} is not")
@@ -55,7 +55,7 @@ def whole(path: str) -> Authority:
 
 
 def needed(path: str, auth_url: str, catalog_url: str) -> Authority:
-    """The certificates of the bundle that the two addresses need. Raises NotDone."""
+    """Returns the certificates of the bundle that Keystone's two addresses need. Raises NotDone."""
     certificates = _from_bundle(auth_url, path)
     if not certificates:
         raise NotDone(f"{auth_url} has accepted the login, but a second connection has failed: try again")
@@ -93,7 +93,7 @@ def _certificates(path: str) -> str:
 
 
 def _from_bundle(url: str, path: str) -> list[str]:
-    """The root of the server's chain, and the intermediates that it does not send. Empty if the request fails."""
+    """Returns the root of the server's chain, and the intermediates that it does not send. Empty after a failure."""
     adapter = _Recording()
     with requests.Session() as session:
         session.mount("https://", adapter)
@@ -102,11 +102,11 @@ def _from_bundle(url: str, path: str) -> list[str]:
         except requests.RequestException:
             return []
     *below, root = adapter.verified
-    return [*(each for each in below if each not in adapter.sent), root]
+    return [*(certificate for certificate in below if certificate not in adapter.sent), root]
 
 
 class _Recording(HTTPAdapter):
-    """Records the last handshake's chains in PEM. It is a request, not a bare socket, so that a proxy is used."""
+    """Records the certificate chains of the last TLS handshake. Unlike a bare socket, requests uses the proxy."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -121,8 +121,10 @@ class _Recording(HTTPAdapter):
                 connection: Any = self
                 super().do_handshake(*args)  # type: ignore[misc]
                 # Python 3.13 makes the two methods public.
-                adapter.sent = [each.public_bytes() for each in connection._sslobj.get_unverified_chain()]
-                adapter.verified = [each.public_bytes() for each in connection._sslobj.get_verified_chain()]
+                adapter.sent = [certificate.public_bytes() for certificate in connection._sslobj.get_unverified_chain()]
+                adapter.verified = [
+                    certificate.public_bytes() for certificate in connection._sslobj.get_verified_chain()
+                ]
 
         context = create_urllib3_context()
         context.sslsocket_class = type("Socket", (Handshake, ssl.SSLSocket), {})

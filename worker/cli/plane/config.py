@@ -32,7 +32,7 @@ _NO_CLOUD = "name a cloud of your clouds.yaml with --os-cloud, or source the adm
 
 @dataclass(frozen=True)
 class AdminCloud:
-    """The admin's settings.
+    """The login and the settings of Keystone's administrator.
 
     auth_url  ends in /v3
     auth      the other fields of the login, by their names in clouds.yaml
@@ -56,12 +56,13 @@ class AdminCloud:
 
 
 def load(name: str | None, interface: str | None = None) -> AdminCloud:
-    """Raises NotDone with the cause if the settings give no login that a plane can use."""
+    """Returns the login of the cloud `name`, or of OS_CLOUD or the OS_* variables. Raises NotDone if it is unusable."""
     cloud, source = _cloud(name or os.environ.get("OS_CLOUD", "").strip() or None)
     config = cloud.config
     given = _auth(config)
     auth_url = _versioned(given.pop("auth_url", ""))
-    if (type_ := config.get("auth_type") or "password") not in _TYPES:
+    type_ = config.get("auth_type") or "password"
+    if type_ not in _TYPES:
         raise NotDone(f"a plane cannot use the auth_type {type_}: give it a password or an application credential")
     if config.get("cert"):
         raise NotDone("the cloud logs in with a client certificate, which K-ORC cannot present")
@@ -87,14 +88,14 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
 
 
 def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
-    """The login of one cloud in a Secret's clouds.yaml. Its paths, plugins and profiles are ignored."""
+    """Returns the login of one cloud in a Secret's clouds.yaml. Its paths, plugins and profiles are ignored."""
     auth = _auth(entry)
     auth_url = _versioned(auth.pop("auth_url", ""))
     return AdminCloud(auth_url, {**auth, **_default_domains(auth, entry)}, region="", interface="", ca_file=ca_file)
 
 
 def _cloud(name: str | None) -> tuple[CloudRegion, str]:
-    """The settings and their source. The loader's errors may contain a password."""
+    """Loads the cloud's settings with openstacksdk. Returns them, and a description of where they were found."""
     # An openrc with CRLF line ends leaves a carriage return in every value.
     variables = {
         key.removeprefix("OS_").lower(): value.rstrip("\r")
@@ -106,14 +107,14 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str]:
     try:
         loader = Loader(override_defaults={"interface": ""})
         # The loader adds a cloud for the variables, and a placeholder if there is no other.
-        in_files = [each for each in loader.get_cloud_names() if each not in (loader.envvar_key, "defaults")]
+        in_files = [known for known in loader.get_cloud_names() if known not in (loader.envvar_key, "defaults")]
         if name is None and "auth_url" not in variables:
             name = _only(in_files)
         if name is not None and name not in in_files:
             raise NotDone(f"there is no cloud {name!r}: {_known(loader, in_files)}")
         # With an empty name, the loader starts from its defaults.
         cloud = loader.get_one(name or "", validate=False, argparse=argparse.Namespace(**variables))
-    except ConfigException as error:
+    except ConfigException as error:  # its text may quote the settings, including the password
         without_values = str(error).partition("{")[0].removesuffix(" at: ")
         raise NotDone(f"the cloud's settings cannot be used: {without_values}") from None
     except (AttributeError, IndexError, KeyError, TypeError, ValueError):
@@ -129,10 +130,10 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str]:
 
 
 def _interface(cloud: CloudRegion) -> str:
-    """Empty if the settings name none. `identity_interface` takes precedence, and a list is in order of preference."""
+    """Returns the catalog's interface for Keystone: public, internal or admin. Empty if the settings name none."""
     named = cloud.get_interface("identity") or ""
     if isinstance(named, list):
-        named = named[0]
+        named = named[0]  # in order of preference
     interface = str(named).removesuffix("URL")
     if interface and interface not in INTERFACES:
         raise NotDone(f"the interface {interface!r} is not public, internal or admin")
@@ -140,10 +141,10 @@ def _interface(cloud: CloudRegion) -> str:
 
 
 def _own_ca_file(config: Mapping[str, Any]) -> str:
-    """`verify` is a switch or a path. `cacert` takes precedence, as in openstacksdk."""
+    """Returns the path in `cacert`, or else the one in `verify`, as openstacksdk does. Empty if there is none."""
     verify = config.get("verify")
     if str(verify).lower() in ("true", "false", "0", "1"):
-        verify = None
+        verify = None  # it is a switch, not a path
     return str(config.get("cacert") or verify or "")
 
 
@@ -174,7 +175,7 @@ def _listed(clouds: list[str]) -> str:
 
 
 def _auth(config: Mapping[str, Any]) -> dict[str, str]:
-    """Variables arrive beside `auth`, and take precedence."""
+    """Returns the login's fields. The loader puts OS_* variables beside `auth`, and they take precedence."""
     given = {**(config.get("auth") or {}), **{key: config[key] for key in _AUTH if config.get(key)}}
     if given.get("system_scope") or config.get("system_scope"):
         raise NotDone("the login has a system scope, but a plane needs one on a project, such as admin")
@@ -185,7 +186,7 @@ def _auth(config: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _default_domains(auth: Mapping[str, str], config: Mapping[str, Any]) -> dict[str, str]:
-    """The domains of a user and a project that have only a name. `openstack` has the same default."""
+    """Returns the default domain for a user and a project that have a name and no domain, as `openstack` does."""
     settings = {**config, **(config.get("auth") or {})}
     default = str(settings.get("default_domain") or settings.get("default_domain_id") or "default")
     domains = {}
@@ -196,7 +197,7 @@ def _default_domains(auth: Mapping[str, str], config: Mapping[str, Any]) -> dict
 
 
 def _with_secret(auth: dict[str, str]) -> dict[str, str]:
-    """Asks for a missing password on a terminal. The clouds.yaml that Horizon offers has none."""
+    """Checks that the login is complete. Asks for a missing password, because Horizon's clouds.yaml has none."""
     if any(key.startswith("application_credential") for key in auth):
         if "application_credential_secret" not in auth:
             raise NotDone("the application credential has no secret: put it into secure.yaml")
@@ -206,12 +207,15 @@ def _with_secret(auth: dict[str, str]) -> dict[str, str]:
         return auth
     if not {"username", "user_id"} & auth.keys():
         raise NotDone(f"the login names no user: {_NO_CLOUD}")
-    if "password" not in auth and not sys.stdin.isatty():
+    if "password" in auth:
+        return auth
+    if not sys.stdin.isatty():
         raise NotDone(f"the login has no password: put it into secure.yaml or OS_PASSWORD, and {QUOTE}")
-    return auth if "password" in auth else {**auth, "password": getpass.getpass("The admin's password: ")}
+    return {**auth, "password": getpass.getpass("The admin's password: ")}
 
 
 def _versioned(url: str) -> str:
+    """Returns Keystone's URL with the path ending in /v3. Raises NotDone if it is no such URL."""
     try:
         parts = urlsplit(url.strip())
     except ValueError:

@@ -40,9 +40,12 @@ class Change(Model):
 
 @dataclass
 class Consents:
-    """`entries` is `namespaceAssignments`, and `services` is `allowedNamespaces`. Each edit adds to `changes`.
+    """The namespaces that a plane lets order, as they are being edited.
 
-    domain  the plane's domain, which is that of a group without one
+    entries   its `namespaceAssignments`
+    services  its `allowedNamespaces` for KeystoneServices
+    domain    its domain, which is also that of a group without one
+    changes   what each edit has done so far
     """
 
     entries: list[Entry]
@@ -65,7 +68,7 @@ class Consents:
         return any(map(_groups, self.entries))
 
     def patch_from(self, before: Consents) -> dict[str, Any]:
-        """The `spec` of a merge patch, with only the lists that differ."""
+        """Returns the `spec` of a merge patch, with only the lists that differ from `before`."""
         spec: dict[str, Any] = {}
         if self.entries != before.entries:
             spec["namespaceAssignments"] = self.entries
@@ -82,7 +85,7 @@ class Consents:
                 entry["allowedRoles"] = list(assignment.roles)
             if assignment.groups and self._with_domain(assignment.groups) != self._with_domain(_groups(entry)):
                 entry["allowedGroups"] = [_group_fields(group) for group in assignment.groups]
-            if catalog_entries not in (None, entry.get("allowCatalogEntries", False)):
+            if catalog_entries is not None and catalog_entries != entry.get("allowCatalogEntries", False):
                 entry["allowCatalogEntries"] = catalog_entries
             if before is None:
                 self.entries.append(entry)
@@ -142,7 +145,7 @@ class Consents:
         return [group for group in groups if unwanted.isdisjoint(self._with_domain([group]))]
 
     def _replace(self, assignment: Assignment, before: Entry, entry: Entry) -> None:
-        """Puts `entry` in the place of the first entry. The later ones have no effect, and are removed."""
+        """Puts `entry` in the place of `before`. The namespace's later entries have no effect, and are removed."""
         count = len(self.entries)
         position = self.entries.index(before)
         later = [other for other in self.entries[position + 1 :] if not _matches(other, assignment)]
@@ -185,7 +188,7 @@ class Consents:
 
 
 def _merged(assignments: Iterable[Assignment]) -> list[Assignment]:
-    """A namespace that is given twice gets the roles and groups of both."""
+    """Returns one assignment for each namespace and cluster. A repeated one gets the roles and groups of both."""
     merged: dict[tuple[str, str], Assignment] = {}
     for assignment in assignments:
         key = assignment.namespace, assignment.cluster

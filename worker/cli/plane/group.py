@@ -26,14 +26,14 @@ _ALLOW_SERVICES = Option(
     help="A namespace that may order KeystoneServices, and so any role. Repeatable.",
 )
 _ANY_ROLE = Option(["--any-role"], is_flag=True, help="Also accept admin, service, and roles that Keystone lacks.")
-_CONNECTION = [each for each in verbs.COMMON if each.name in ("kubeconfig", "context")]
+_CONNECTION = [option for option in verbs.COMMON if option.name in ("kubeconfig", "context")]
 
 
 def _group(help_: str) -> Option:
     return Option(["--group", "groups"], type=arguments.group_name, multiple=True, metavar="NAME[@DOMAIN]", help=help_)
 
 
-@click.group("plane", cls=verbs.Group)
+@click.group("plane", cls=verbs.OrderedGroup)
 def plane() -> None:
     """Describe an existing OpenStack as a ControlPlane, and admit namespaces to a plane."""
 
@@ -152,7 +152,7 @@ def _with_groups(entries: Sequence[Assignment], groups: tuple[GroupName, ...]) -
 
 
 def _place(text: str, namespace_flag: str | None, given: dict[str, Any]) -> tuple[str, str]:
-    """The namespace and the name of `[NAMESPACE/]NAME`, or of `controlplane/NAME` as kubectl prints it."""
+    """Returns the namespace and the name for `[NAMESPACE/]NAME`, or for `controlplane/NAME` as kubectl prints it."""
     namespace, _, name = text.rpartition("/")
     if namespace.lower() in ("controlplane", "controlplane.c5c3.io") and namespace != namespace_flag:
         namespace = ""

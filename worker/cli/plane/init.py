@@ -1,4 +1,4 @@
-"""The manifests of a plane: one Secret with the admin's login, and the ControlPlane.
+"""`plane init`: prints the manifests of a plane, which are one Secret with the admin's login, and the ControlPlane.
 
 A password goes into the Secret as it is, and the plane renders the login from it. The plane's spec cannot express an
 application credential, or a user and a project in two domains. The Secret then has a `clouds.yaml`.
@@ -63,7 +63,7 @@ def manifests(
     kubeconfig: Path | None,
     context: str | None,
 ) -> str:
-    """The YAML to print. Raises NotDone."""
+    """Logs in as the admin, and returns the YAML of the Secret and the ControlPlane. Raises NotDone."""
     checked_roles = [] if any_role else roles.named(assign)
     roles.refuse_privileged(checked_roles)
     cloud = config.load(os_cloud, interface)
@@ -86,7 +86,7 @@ def manifests(
         plane["spec"]["namespaceAssignments"] = consents.entries
     if len(json.dumps(plane, separators=(",", ":"))) > _ANNOTATION_BYTES:
         complain("warning: a plane of this size needs `kubectl apply --server-side --force-conflicts`")
-    return yaml.dump_all([plane] if without_secret else [secret, plane], Dumper=_Quoting, sort_keys=False)
+    return yaml.dump_all([plane] if without_secret else [secret, plane], Dumper=_KubectlDumper, sort_keys=False)
 
 
 def _authority(cloud: AdminCloud, admin: Admin, *, whole: bool) -> Authority:
@@ -142,7 +142,7 @@ def _warn_about_login(cloud: AdminCloud, admin: Admin, *, in_ldap: bool, chose_i
 async def _live_plane(
     namespace: str, name: str, kubeconfig: Path | None, context: str | None, *, required: bool
 ) -> Object | None:
-    """None if there is none. Unless it is `required`, the manifests may be for a cluster that comes later."""
+    """Returns the plane that the cluster has, or None. An unreachable cluster is an error only if it is `required`."""
     try:
         cluster = await kubeconfigs.connect(kubeconfig, context)
         try:
@@ -153,7 +153,7 @@ async def _live_plane(
         return None
     except (BadKubeconfig, ClusterError, TimeoutError) as error:
         if not required:
-            return None
+            return None  # the manifests may be for a cluster that does not exist yet
         raise NotDone(f"the live plane cannot be read: {str(error) or 'the cluster does not answer'}") from None
 
 
@@ -176,6 +176,7 @@ def _consents(
 
 
 def _places(consents: Consents) -> set[str]:
+    """Returns a name for each consent that applying another plane could withdraw, such as `shop@edge (groups)`."""
     places = {f"{namespace} (services)" for namespace in consents.services}
     for entry in consents.entries:
         cluster = (entry.get("targetClusterRef") or {}).get("name")
@@ -187,7 +188,7 @@ def _places(consents: Consents) -> set[str]:
 
 
 def _objects(name: str, namespace: str, cloud: AdminCloud, admin: Admin, ca: str) -> tuple[Object, Object]:
-    """The Secret, and the plane without its consents."""
+    """Returns the Secret with the admin's login, and the ControlPlane without its lists of namespaces."""
     defaults = ControlPlane(metadata=Meta(name=name, namespace=namespace))
     credential: dict[str, Any] = {
         "userName": admin.user,
@@ -220,7 +221,7 @@ def _objects(name: str, namespace: str, cloud: AdminCloud, admin: Admin, ca: str
     return secret, plane
 
 
-class _Quoting(yaml.SafeDumper):
+class _KubectlDumper(yaml.SafeDumper):
     """Also quotes the texts that only kubectl's parser takes for a number or a boolean, such as `1e3` and `y`."""
 
     def represent_str(self, data: str) -> yaml.ScalarNode:
@@ -228,7 +229,7 @@ class _Quoting(yaml.SafeDumper):
         return self.represent_scalar("tag:yaml.org,2002:str", data, style=None if plain else '"')
 
 
-_Quoting.add_representer(str, _Quoting.represent_str)
+_KubectlDumper.add_representer(str, _KubectlDumper.represent_str)
 
 
 def _document(cloud: AdminCloud, admin: Admin, name: str) -> str:

@@ -1,6 +1,6 @@
-"""openstacksdk's loader of clouds.yaml and secure.yaml, with another way of reading the files.
+"""Replaces the way in which openstacksdk reads clouds.yaml and secure.yaml.
 
-Its own way skips a broken file and takes the settings from the next one. It also logs the parser's error, which can
+openstacksdk skips a broken file and takes the settings from the next one. It also logs the parser's error, which can
 quote a password, and reads an unquoted password such as `01234567` or `yes` as a number or a boolean.
 """
 
@@ -23,7 +23,7 @@ _GUESSED = tuple(_TAG + name for name in ("int", "float", "bool", "timestamp", "
 
 
 class Loader(OpenStackConfig):
-    """Raises NotDone for a broken file."""
+    """Reads the files by `_parsed`, and raises NotDone for a broken one."""
 
     def _load_yaml_json_file(self, filelist: list[str]) -> tuple[str, dict[str, Any]] | tuple[None, None]:
         for path in filelist:
@@ -41,7 +41,7 @@ class Loader(OpenStackConfig):
 
 
 def _parsed(path: str, content: bytes) -> Any:
-    """An error has only the line's number."""
+    """Parses a file as JSON or YAML. An error names only the line's number, because the line may have a password."""
     try:
         if path.endswith(".json"):
             return json.loads(content)

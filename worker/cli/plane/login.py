@@ -48,7 +48,7 @@ class Admin:
 
 
 def admin_of(cloud: AdminCloud, token: AccessInfoV3) -> Admin:
-    """Raises NotDone unless the login works as an administrator's in the cloud's region."""
+    """Returns the admin that the token belongs to. Raises NotDone if a plane could not work with this login."""
     if not token.project_scoped:
         raise NotDone(f"the login of {token.username!r} has no project: add project_name, such as admin")
     if "admin" not in map(str.lower, token.role_names or ()):
@@ -99,7 +99,8 @@ def is_restricted(token: AccessInfoV3) -> bool:
 
 def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, AccessInfoV3]:
     """Logs in, or raises NotDone. The certificate is verified even with `verify: false`, as K-ORC will verify it."""
-    plugin, url = _plugin(cloud), cloud.auth_url
+    plugin = _plugin(cloud)
+    url = cloud.auth_url
     session = Session(plugin, verify=cloud.ca_file or True, timeout=seconds)
     try:
         return session, cast(AccessInfoV3, plugin.get_access(session))
@@ -130,21 +131,23 @@ def _plugin(cloud: AdminCloud) -> v3.Auth:
 
 
 def _cause(error: BaseException) -> str:
-    """The innermost error. The outer ones repeat the URL and name Python's objects."""
+    """Returns the text of the innermost error. The outer ones repeat the URL and name Python's objects."""
     while inner := error.__cause__ or error.__context__:
         error = inner
     return str(getattr(error, "verify_message", "") or getattr(error, "strerror", "") or error)
 
 
 def _region(cloud: AdminCloud, token: AccessInfoV3) -> str:
-    """K-ORC finds Keystone by its identity endpoint in the plane's region."""
+    """Returns the plane's region. Raises NotDone unless it has an identity endpoint, by which K-ORC finds Keystone."""
     catalog = token.service_catalog.get_endpoints_data(service_type="identity", interface=cloud.interface)
-    regions = sorted({each.region_name for each in catalog.get("identity", ()) if each.region_name})
+    regions = sorted({endpoint.region_name for endpoint in catalog.get("identity", ()) if endpoint.region_name})
     where = f"{cloud.interface} identity endpoint"
     if not regions:
         raise NotDone(f"the catalog has no {where} in any region: name another with --interface, or add the endpoint")
-    if cloud.region in regions or (not cloud.region and len(regions) == 1):
-        return cloud.region or regions[0]
+    if cloud.region in regions:
+        return cloud.region
+    if not cloud.region and len(regions) == 1:
+        return regions[0]
     cause = f"the region {cloud.region!r} has no {where}" if cloud.region else "the cloud names no region"
     raise NotDone(f"{cause}: set region_name or OS_REGION_NAME to one of {', '.join(regions)}")
 

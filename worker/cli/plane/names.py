@@ -1,4 +1,4 @@
-"""Namespaces in messages."""
+"""Formats namespaces and lists of names for messages."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 
 def place(namespace: str, cluster: str) -> str:
-    """The form in which `plane assign` takes them."""
+    """Returns NAMESPACE@CLUSTER, or only NAMESPACE on the management cluster, as `plane assign` takes it."""
     return f"{namespace}@{cluster}" if cluster else namespace
 
 
 def some(names: Sequence[str], most: int = 5) -> str:
-    """The first names, and the number of the others."""
+    """Joins the first names, and counts the others: `a, b and 3 more`."""
     first = ", ".join(names[:most])
     return f"{first} and {len(names) - most} more" if len(names) > most else first

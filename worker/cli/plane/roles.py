@@ -30,7 +30,7 @@ def refuse_privileged(roles: Iterable[str]) -> None:
 
 
 def refuse_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:
-    """Raises UnknownRole unless Keystone has each in this spelling. Only warns if Keystone does not list them."""
+    """Raises UnknownRole unless Keystone has each role in this spelling. Only warns if Keystone does not list roles."""
 
     def listed(**query: str) -> list[str]:
         return [role["name"] for role in session.get(f"{auth_url}/roles", params=query).json()["roles"]]

@@ -20,7 +20,7 @@ from workflows.logins.clouds import CACERT, DOCUMENT
 
 
 async def record_of(management: Cluster, plane: ControlPlane) -> probed.ProbedLogin | None:
-    """None unless the product has served the plane."""
+    """Returns the admin login that last passed its probe. None unless c5c3-orders has served the plane."""
     if not plane.external:
         return None
     return probed.on_lease(await management.get(LEASE, plane.namespace, probed.lease_name(plane)))
@@ -28,7 +28,7 @@ async def record_of(management: Cluster, plane: ControlPlane) -> probed.ProbedLo
 
 @asynccontextmanager
 async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator[AdminCloud]:
-    """K-ORC's login, with its CA in a file that lasts for the block. Raises NotDone."""
+    """Yields the login that K-ORC uses for the plane, with its CA in a temporary file. Raises NotDone."""
     name = plane.managed_cred_ref["secretName"]
     secret = await management.get(SECRET, plane.namespace, name)
     if secret is None:
@@ -42,7 +42,7 @@ async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator
 
 
 def _entry(data: dict[str, bytes], plane: ControlPlane) -> dict[str, object]:
-    """The parser's error is not quoted, because it may contain the password."""
+    """Returns the plane's cloud from clouds.yaml. The parser's error is dropped, because it may quote the password."""
     try:
         return dict(yaml.safe_load(data[DOCUMENT])["clouds"][plane.cloud_name])
     except (yaml.YAMLError, KeyError, TypeError, ValueError):

@@ -7,26 +7,25 @@ from __future__ import annotations
 
 import asyncio
 import difflib
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from activities.clients.errors import NotServed
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import Cluster
+from activities.lockout.owners import find_orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone
 from worker.cli.plane.names import place, some
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, LEASE, Kind
+from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import NAMESPACE_LABEL, Lockout
-from workflows.declaration import owners
-from workflows.declaration.kind import OrderKind, Registry
+from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
 
 
 @dataclass(frozen=True)
 class Plan:
-    """The work in one namespace of planes.
+    """What `revoke` will do in one namespace that has ControlPlanes.
 
     request   the lockout to write
     recorded  the lockout that is there already
@@ -40,48 +39,52 @@ class Plan:
 
     @property
     def applies(self) -> bool:
-        """True if the namespace has or had access there."""
+        """True if the tenant's namespace has access from these planes, or had it."""
         return bool(self.recorded or self.orders) or any(_consents(plane, self.request) for plane in self.planes)
 
 
 async def plans(
     management: Cluster, registry: Registry, namespace: str, cluster: str, plane: str, *, undo: bool
 ) -> list[Plan]:
-    """Raises NotDone if the namespace is unknown. `plane` is NAMESPACE/NAME, NAME, or empty for all."""
-    within = plane.partition("/")[0] if "/" in plane else None
-    listed = await management.list(CONTROL_PLANE, within)
-    planes = [ControlPlane.model_validate(each) for each in listed["items"]]
-    leases = await management.list(LEASE, within, labels={NAMESPACE_LABEL: namespace})
-    lockouts = list(filter(None, map(Lockout.of, leases["items"])))
-    recorded = {each.plane_namespace: each for each in lockouts if each.cluster == cluster}
+    """Returns a plan for each namespace of planes from which the tenant has access. Raises NotDone if there is none.
 
-    plane_namespaces = {each.namespace for each in planes if plane in ("", each.key, each.metadata.name)}
-    if not plane or within:
+    plane  the option --plane: NAMESPACE/NAME, NAME, or empty for all
+    """
+    named_namespace = plane.partition("/")[0] if "/" in plane else None
+    listed = await management.list(CONTROL_PLANE, named_namespace)
+    planes = [ControlPlane.model_validate(raw) for raw in listed["items"]]
+    leases = await management.list(LEASE, named_namespace, labels={NAMESPACE_LABEL: namespace})
+    lockouts = list(filter(None, map(Lockout.of, leases["items"])))
+    recorded = {lockout.plane_namespace: lockout for lockout in lockouts if lockout.cluster == cluster}
+
+    plane_namespaces = {other.namespace for other in planes if plane in ("", other.key, other.metadata.name)}
+    if not plane or named_namespace:
         plane_namespaces.update(recorded)  # a lockout outlasts its plane
     if not plane_namespaces:
-        hint = f". The planes are {some([each.key for each in planes])}" if planes else ""
+        hint = f". The planes are {some([other.key for other in planes])}" if planes else ""
         raise NotDone(f"there is no ControlPlane {plane}".rstrip() + hint)
 
-    found = []
+    all_plans = []
     now = datetime.now(UTC)
     for plane_namespace in sorted(plane_namespaces):
         before = recorded.get(plane_namespace)
-        since = before.since if before and before.undo == undo else now
+        since = before.since if before and before.undo == undo else now  # a repeated request keeps its date
         request = Lockout(
             plane_namespace=plane_namespace, namespace=namespace, cluster=cluster, undo=undo, since=since, requested=now
         )
-        beside = tuple(each for each in planes if each.namespace == plane_namespace)
-        by_kind = await asyncio.gather(*(_orders(management, kind, request) for kind in registry if kind.cutoffs))
-        found.append(Plan(request, before, beside, tuple(order for orders in by_kind for order in orders)))
-    if applying := [each for each in found if each.applies]:
+        beside = tuple(other for other in planes if other.namespace == plane_namespace)
+        searches = [find_orders(management, kind, request, with_traces=False) for kind in registry if kind.cutoffs]
+        by_kind = await asyncio.gather(*searches)
+        all_plans.append(Plan(request, before, beside, tuple(order for orders in by_kind for order in orders)))
+    if applying := [plan for plan in all_plans if plan.applies]:
         return applying
     raise NotDone(_unknown(namespace, cluster, planes, lockouts))
 
 
-def elsewhere(found: Sequence[Plan]) -> list[str]:
-    """The places of the same namespace on other clusters that these planes assign."""
-    request = found[0].request
-    entries = (entry for plan in found for plane in plan.planes for entry in plane.spec.namespace_assignments)
+def elsewhere(all_plans: Sequence[Plan]) -> list[str]:
+    """Returns NAMESPACE@CLUSTER for each other cluster on which these planes assign a namespace of the same name."""
+    request = all_plans[0].request
+    entries = (entry for plan in all_plans for plane in plan.planes for entry in plane.spec.namespace_assignments)
     clusters = {entry.place[1] for entry in entries if entry.namespace == request.namespace} - {request.cluster}
     return [place(request.namespace, cluster) for cluster in sorted(clusters)]
 
@@ -89,21 +92,6 @@ def elsewhere(found: Sequence[Plan]) -> list[str]:
 def _consents(plane: ControlPlane, lockout: Lockout) -> bool:
     may_register = not lockout.cluster and plane.registers(lockout.namespace)
     return may_register or plane.assigns(lockout.namespace, lockout.cluster)
-
-
-async def _orders(management: Cluster, kind: OrderKind, lockout: Lockout) -> list[OrderRef]:
-    labels = owners.selector(kind, lockout)
-    children: list[Object] = []
-    for cutoff in kind.cutoffs:
-        children += await _list(management, cutoff.child, lockout.plane_namespace, labels)
-    return owners.owners(kind, lockout, children, await _list(management, LEASE, lockout.plane_namespace, labels))
-
-
-async def _list(management: Cluster, kind: Kind, namespace: str, labels: Mapping[str, str]) -> list[Object]:
-    try:
-        return list((await management.list(kind, namespace, labels=labels))["items"])
-    except NotServed:
-        return []
 
 
 def _unknown(namespace: str, cluster: str, planes: Sequence[ControlPlane], lockouts: Sequence[Lockout]) -> str:

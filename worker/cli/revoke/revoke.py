@@ -1,6 +1,7 @@
-"""Prints the plan, asks, writes the Leases, and follows the worker's reports.
+"""Prints the plan, asks for a confirmation, writes the requests, and follows the worker's reports.
 
-The request stays on the Lease, so the worker carries it out also after a timeout or an interruption.
+A request is a Lease in the plane's namespace. It stays, so the worker carries it out also after a timeout or
+an interruption.
 """
 
 from __future__ import annotations
@@ -26,13 +27,13 @@ from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
 
 _POLL_SECONDS = 0.5
-_SILENT_SECONDS = 15.0
+_UNANSWERED_SECONDS = 15.0
 _STATE_WIDTH = 11
 _NO_WORKER = "no worker has answered. The request is recorded, and `c5c3-orders doctor` checks watcher and worker"
 
 
 class LockoutOutcome(Model):
-    """The state in one namespace of planes.
+    """How far the request has got in one namespace that has ControlPlanes.
 
     answered  a worker has reported on the request
     omitted   the number of further entries
@@ -61,17 +62,17 @@ async def run(
     reach: Reach, *, namespace: str, cluster: str, plane: str | None, undo: bool, yes: bool, timeout: float, output: str
 ) -> int:
     management = (await reach.clusters()).management
-    found = await plans(management, reach.registry, namespace, cluster, plane or "", undo=undo)
-    others = elsewhere(found)
+    planned = await plans(management, reach.registry, namespace, cluster, plane or "", undo=undo)
+    others = elsewhere(planned)
     if undo:
-        found = [each for each in found if each.recorded]
-    if found:
-        for line in _preview(reach.registry, found, others):
+        planned = [plan for plan in planned if plan.recorded]
+    if planned:
+        for line in _preview(reach.registry, planned, others):
             complain(line)
         if not yes:
             _confirm()
 
-    lockouts = [await _request(management, each) for each in found]
+    lockouts = [await _request(management, plan) for plan in planned]
     lockouts = await _followed(management, lockouts, timeout)
     result = Revoked(
         namespace=namespace,
@@ -87,13 +88,13 @@ async def run(
     return 0 if result.complete else 1
 
 
-def _preview(registry: Registry, found: Sequence[Plan], others: Sequence[str]) -> list[str]:
+def _preview(registry: Registry, planned: Sequence[Plan], others: Sequence[str]) -> list[str]:
     lines = []
-    for plan in found:
+    for plan in planned:
         request = plan.request
         where = f"cluster {request.cluster}" if request.cluster else "the management cluster"
         tenant = f"namespace {request.namespace} on {where}"
-        planes = ", ".join(each.key for each in plan.planes) or f"the planes in {request.plane_namespace}"
+        planes = ", ".join(plane.key for plane in plan.planes) or f"the planes in {request.plane_namespace}"
         if request.undo:
             lines.append(f"This gives {tenant} its access to {planes} back, with new credentials.")
             continue
@@ -101,9 +102,9 @@ def _preview(registry: Registry, found: Sequence[Plan], others: Sequence[str]) -
         for order in plan.orders:
             purposes = ", ".join(cutoff.purpose for cutoff in registry[order.kind].cutoffs)
             lines.append(f"- {order.kind} {order.name}: {purposes}")
-        if any(request.namespace in (each.namespace, *each.spec.services.namespaces) for each in plan.planes):
+        if any(request.namespace in (plane.namespace, *plane.spec.services.namespaces) for plane in plan.planes):
             lines.append(f"warning: {request.namespace} belongs to the plane itself, whose own services may stop")
-    if others and not found[0].request.undo:
+    if others and not planned[0].request.undo:
         lines.append(f"This does not concern {', '.join(others)}.")
     return lines
 
@@ -117,10 +118,11 @@ def _confirm() -> None:
 
 
 async def _request(management: Cluster, plan: Plan) -> Lockout:
-    """Writes the request. An undo that is under way is only followed, because a new request would close the gate."""
-    request, recorded = plan.request, plan.recorded
+    """Writes the request as a Lease, and returns the lockout to follow."""
+    request = plan.request
+    recorded = plan.recorded
     if recorded and recorded.undo and request.undo:
-        return recorded
+        return recorded  # an undo is under way, and a new request would refuse the namespace's orders again
     if recorded is not None:
         try:
             await management.patch(LEASE, request.plane_namespace, request.name, request.lease())
@@ -136,13 +138,14 @@ async def _request(management: Cluster, plan: Plan) -> Lockout:
 
 
 async def _followed(management: Cluster, lockouts: list[Lockout], timeout: float) -> list[Lockout]:
-    """The lockouts once all are settled, or as they are at the timeout."""
+    """Polls the lockouts until the worker has finished all, or until the timeout. Returns their last state."""
     began = time.monotonic()
     warned = False
-    while not all(each.settled for each in lockouts) and time.monotonic() - began < timeout:
+    while not all(lockout.settled for lockout in lockouts) and time.monotonic() - began < timeout:
         await asyncio.sleep(_POLL_SECONDS)
-        lockouts = [each if each.settled else await _reread(management, each) for each in lockouts]
-        if not warned and time.monotonic() - began > _SILENT_SECONDS and any(not each.report for each in lockouts):
+        lockouts = [lockout if lockout.settled else await _reread(management, lockout) for lockout in lockouts]
+        is_unanswered = any(lockout.report is None for lockout in lockouts)
+        if is_unanswered and not warned and time.monotonic() - began > _UNANSWERED_SECONDS:
             complain(f"still waiting: {_NO_WORKER}")
             warned = True
     return lockouts
@@ -164,9 +167,12 @@ async def _reread(management: Cluster, lockout: Lockout) -> Lockout:
 
 
 def _is_complete(lockout: Lockout) -> bool:
-    """Entries that are not done are listed first, so one of them is listed if any is omitted."""
+    """True if the worker has finished without an error, and every access has ended or is back."""
     report = lockout.report
-    return report is not None and lockout.settled and not report.trouble and all(each.done for each in report.accesses)
+    if report is None or not lockout.settled or report.trouble:
+        return False
+    # A long report omits entries, but lists the unfinished ones first.
+    return all(access.done for access in report.accesses)
 
 
 def _outcome(lockout: Lockout) -> LockoutOutcome:
@@ -181,18 +187,19 @@ def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str 
         print(f"{tenant} is not revoked. If its Lease was deleted by hand, revoke it again and then undo that.")
         return
     accesses = [access for outcome in result.lockouts for access in outcome.accesses]
-    for access in sorted(accesses, key=lambda each: (not each.done, each.order, each.what)):
+    for access in sorted(accesses, key=lambda access: (not access.done, access.order, access.what)):
         _show_access(access, undo=result.undo)
     if omitted := sum(outcome.omitted for outcome in result.lockouts):
         print(f"and {omitted} more")
     for outcome in result.lockouts:
-        if problem := outcome.trouble if outcome.answered else _NO_WORKER:
+        problem = outcome.trouble if outcome.answered else _NO_WORKER
+        if problem:
             complain(f"error: {outcome.plane_namespace}: {problem}")
     print(plain(_conclusion(result, lockouts, tenant, plane)))
 
 
 def _show_access(access: Access, *, undo: bool) -> None:
-    """Lines instead of a table, because a narrow terminal must not cut a warning or break a command."""
+    """Prints one access of an order. It is not wrapped, so that a command in its message can be copied."""
     out = show.console()
     state = (_state(access, undo=undo).ljust(_STATE_WIDTH), "green" if access.done else "yellow")
     subject = access.order if access.what == WHOLE_ORDER else f"{access.order}: {access.what}"
@@ -210,7 +217,7 @@ def _state(access: Access, *, undo: bool) -> str:
 
 
 def _conclusion(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str | None) -> str:
-    if not all(each.settled for each in lockouts):
+    if not all(lockout.settled for lockout in lockouts):
         return "Timed out. The request stays, and the worker goes on with it. Run the command again to wait for that."
     if result.undo:
         return f"{tenant} has its access back" + ("." if result.complete else ", except as listed above.")

@@ -36,26 +36,26 @@ class Declared(NamedTuple):
 
 
 def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> list[Declared]:
-    """The orders in these files and folders. `-` is the standard input. Raises UsageError."""
-    found = []
+    """Returns the orders in these files and folders. `-` is the standard input. Raises UsageError."""
+    declared = []
     for source, content in _contents(paths, recursive):
-        for each in _objects(source, _documents(source, content)):
-            if not _is_order(known, source, each):
+        for manifest in _objects(source, _documents(source, content)):
+            if not _is_order(known, source, manifest):
                 continue
-            meta = each.get("metadata")
+            meta = manifest.get("metadata")
             if not isinstance(meta, dict) or not isinstance(meta.get("name"), str):
-                raise click.UsageError(f"{source} has a {each['kind']} without metadata.name.")
+                raise click.UsageError(f"{source} has a {manifest['kind']} without metadata.name.")
             namespace = meta.get("namespace") or ""
             if not isinstance(namespace, str):
-                raise click.UsageError(f"{source} has a {each['kind']} whose metadata.namespace is not a text.")
-            found.append(Declared(each["kind"], namespace, meta["name"]))
-    if not found:
+                raise click.UsageError(f"{source} has a {manifest['kind']} whose metadata.namespace is not a text.")
+            declared.append(Declared(manifest["kind"], namespace, meta["name"]))
+    if not declared:
         raise click.UsageError(f"There is no order in {', '.join(map(_title, paths))}.")
-    return found
+    return declared
 
 
 def _is_order(known: Sequence[Kind], source: str, manifest: dict[str, Any]) -> bool:
-    """Raises UsageError for an order with a misspelt kind, group or version."""
+    """True if the manifest is an order. Raises UsageError if it is one with a misspelt kind, group or version."""
     api_version = str(manifest.get("apiVersion") or "")
     name = str(manifest.get("kind") or "")
     if any((kind.api_version, kind.kind) == (api_version, name) for kind in known):
@@ -71,10 +71,13 @@ def _is_order(known: Sequence[Kind], source: str, manifest: dict[str, Any]) -> b
     names_plane = isinstance(spec, dict) and "controlPlaneRef" in spec
 
     subject = f"kind {name!r} and apiVersion {api_version!r}"
-    if near and (in_our_group or names_plane or "." not in group):
+    lacks_group = "." not in group  # `v1` or `v1alpha1`
+    if near and (in_our_group or names_plane or lacks_group):
         meant = spellings[near[0]]
         raise click.UsageError(f"{source} has {subject}. Did you mean {meant.kind} and {meant.api_version}?")
-    if (in_our_group and not name) or (names_plane and (in_our_group or not group)):
+    lacks_kind = in_our_group and not name
+    has_spec_of_order = names_plane and (in_our_group or not group)  # other operators have a controlPlaneRef too
+    if lacks_kind or has_spec_of_order:
         kinds = ", ".join(kind.kind for kind in known)
         raise click.UsageError(f"{source} has {subject}, which is no order. The kinds are {kinds}.")
     # CobaltCore has further kinds in the group, and other operators have kinds of the same name.
@@ -96,7 +99,7 @@ def _contents(paths: Sequence[str], recursive: bool) -> Iterator[tuple[str, byte
         try:
             if files[0].is_dir():
                 below = files[0].glob("**/*" if recursive else "*")
-                files = sorted(each for each in below if each.suffix in _SUFFIXES and each.is_file())
+                files = sorted(path for path in below if path.suffix in _SUFFIXES and path.is_file())
             for file in files:
                 yield str(file), file.read_bytes()
         except OSError as error:
@@ -104,7 +107,7 @@ def _contents(paths: Sequence[str], recursive: bool) -> Iterator[tuple[str, byte
 
 
 def _objects(source: str, documents: list[Any]) -> Iterator[dict[str, Any]]:
-    """The documents, with each List replaced by its items."""
+    """Yields the documents, with each List replaced by its items."""
     for document in documents:
         if document is None:
             continue
@@ -117,7 +120,7 @@ def _objects(source: str, documents: list[Any]) -> Iterator[dict[str, Any]]:
 
 
 def _documents(source: str, content: bytes) -> list[Any]:
-    """Like kubectl, this splits the file at each `---` and parses each part alone."""
+    """Parses a file. Like kubectl, this splits it at each `---` and parses each part alone."""
     text = content.decode(json.detect_encoding(content), errors="replace")
     # Files that were joined by `cat` have a byte order mark each.
     text = re.sub(r"\r\n?", "\n", text.replace("\ufeff", ""))
@@ -138,7 +141,7 @@ def _documents(source: str, content: bytes) -> list[Any]:
 
 
 def _json_values(text: str) -> list[Any]:
-    """One value after another, as `jq` prints them. Empty if the text is not JSON."""
+    """Parses JSON values that follow each other, as `jq` prints them. Empty if the text is not JSON."""
     decoder = json.JSONDecoder()
     values = []
     position = 0
@@ -160,7 +163,7 @@ def _yaml_documents(text: str) -> list[Any]:
 
 
 class _Joined(Exception):
-    """Two objects without a separator. A parser keeps only the second."""
+    """Two objects have no `---` between them, so that a parser would keep only the second."""
 
     def __init__(self, line: int) -> None:
         self.line = line

@@ -1,0 +1,73 @@
+"""The doctor's question for an alarm, put to a local server that answers as RabbitMQ's management API does."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer as Server
+
+from worker.cli.doctor import brokers
+from worker.cli.orders import order_of
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import RABBITMQ_VHOST, SECRET
+from workflows.rabbitmqvhost.cluster import MANAGEMENT_URL
+
+PLANE = ControlPlane.model_validate(
+    {
+        "metadata": {"namespace": "openstack", "name": "cp"},
+        "spec": {"infrastructure": {"messaging": {"clusterRef": {"name": "bus"}}}},
+    }
+)
+VHOST = order_of(
+    RABBITMQ_VHOST,
+    "management",
+    {"metadata": {"namespace": "openstack", "name": "nova"}, "spec": {"controlPlaneRef": {"name": "cp"}}},
+)
+
+
+class WithBroker:
+    """A management cluster that has a RabbitmqCluster with these annotations, and its default user."""
+
+    def __init__(self, annotations):
+        self.annotations = annotations
+
+    async def get(self, kind, namespace, name):
+        if kind is SECRET:
+            return {"data": dict.fromkeys(("username", "password"), b64encode(b"admin").decode())}
+        meta = {"namespace": namespace, "name": name, "annotations": self.annotations}
+        return {"metadata": meta, "spec": {}, "status": {"binding": {"name": "bus-default-user"}}}
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "state", "text"),
+    [
+        (200, {"status": "ok"}, "ok", "has no alarm"),
+        (503, {"status": "failed"}, "fail", "has a memory or disk alarm"),
+        (503, {"message": "no upstream"}, "ok", "was not checked"),
+        (401, {}, "ok", "was not checked"),
+    ],
+)
+async def test_only_the_brokers_own_answer_counts_as_an_alarm(status, body, state, text):
+    async def alarms(_):
+        return web.json_response(body, status=status)
+
+    app = web.Application()
+    app.router.add_get("/api/health/checks/alarms", alarms)
+    async with Server(app) as server:
+        (check,) = await brokers.checks(WithBroker({MANAGEMENT_URL: str(server.make_url("/"))}), PLANE, [VHOST])
+    assert check.state.value == state
+    assert text in check.text
+
+
+async def test_the_password_is_not_sent_to_a_services_name_from_outside_the_cluster(monkeypatch):
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+    monkeypatch.setattr("activities.clients.rabbitmq.management", lambda *_: pytest.fail("the broker was asked"))
+    (check,) = await brokers.checks(WithBroker({}), PLANE, [VHOST])
+    assert check.skipped
+    assert "rabbitmq-diagnostics" in check.text
+
+
+async def test_a_broker_without_ordered_vhosts_is_not_asked():
+    assert await brokers.checks(WithBroker({}), PLANE, []) == []
