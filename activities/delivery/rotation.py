@@ -16,15 +16,17 @@ _log = logging.getLogger(__name__)
 
 
 async def request_generation(ctx: StepContext, kind: Kind, suffix: str, generation: int, revoked: int = 0) -> None:
-    """Records on a child that this generation is wanted. A repeated request changes nothing.
+    """Annotates the child with this `kind` and `suffix` with the wanted generation. A repeated request changes nothing.
 
     revoked  the generations up to this one get no grace period
     """
-    namespace, name = ctx.plane.namespace, ctx.children.name(suffix)
+    namespace = ctx.plane.namespace
+    name = ctx.children.name(suffix)
     raw = await ctx.management.get(kind, namespace, name)
     live = child_of(kind, raw) if raw else None
     if live is None or not ctx.marks.own(live.metadata):
         raise ApplicationError(f"the order has no {kind.kind} {namespace}/{name}", type="NoChild", non_retryable=True)
+    # An annotation is only ever raised, so a late retry cannot undo a newer request.
     raised = {
         key: str(number)
         for key, number in ((REQUESTED, generation), (REVOKED, revoked))
@@ -32,6 +34,6 @@ async def request_generation(ctx: StepContext, kind: Kind, suffix: str, generati
     }
     if ctx.guard is not None and raised:
         await ctx.guard.check()
-        mark = {"uid": live.metadata.uid, "annotations": raised}
-        await ctx.management.patch(kind, namespace, name, {"metadata": mark})
+        metadata = {"uid": live.metadata.uid, "annotations": raised}
+        await ctx.management.patch(kind, namespace, name, {"metadata": metadata})
         _log.info("generation %d requested", generation, extra={**ctx.log, "revokedGeneration": revoked})

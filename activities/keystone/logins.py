@@ -9,7 +9,7 @@ from activities.step.context import StepContext
 from workflows.api.kinds import SECRET
 from workflows.api.secret import LoginSecretSpec
 from workflows.delivery.secret import delivered_name
-from workflows.logins import clouds, formats
+from workflows.logins import formats, legacy
 from workflows.logins.clouds import CACERT, DOCUMENT, Cloud
 
 
@@ -32,7 +32,7 @@ async def consumer_of(ctx: StepContext, block: LoginSecretSpec | None, secret: s
         cloud = replace(cloud, name=block.cloud_name or cloud.name, ca_file=block.ca_file if authority else "")
     elif not ctx.plane.external and cloud.interface != "internal":
         source = await ctx.management.get(SECRET, source_namespace, ctx.children.name("source"))
-        cloud = clouds.keeps_internal(cloud, text_of(source, DOCUMENT), secret)
+        cloud = legacy.with_delivered_interface(cloud, text_of(source, DOCUMENT), secret)
     return Consumer(cloud, block, authority)
 
 

@@ -26,7 +26,7 @@ from workflows.api.orders.credentialrotation import ACCOUNT, ADMIN, CredentialRo
 from workflows.children.manifests import Manifests
 from workflows.credentialrotation import kind, reasons, targets
 from workflows.credentialrotation.decide import decide
-from workflows.credentialrotation.targets import Target, refusal
+from workflows.credentialrotation.targets import Target, false_verdict
 from workflows.delivery.overlap import CREDENTIAL
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Key, Seen, child_of
@@ -38,8 +38,8 @@ from workflows.reconcile.verdict import Verdict
 _log = logging.getLogger(__name__)
 
 
-class _Found(NamedTuple):
-    """`request` asks for the credential that follows the target's current one. Calling it again changes nothing."""
+class _Rotatable(NamedTuple):
+    """A credential, and the function that requests its successor. Calling that function again changes nothing."""
 
     target: Target
     request: Callable[[], Awaitable[None]]
@@ -48,96 +48,123 @@ class _Found(NamedTuple):
 @implements(kind.ROTATE)
 async def rotate_credential(ctx: StepContext) -> Decision:
     """Records the current credential, requests its replacement, and reports the result."""
-    ref, order = ctx.inputs.ref, ctx.inputs.order
+    ref = ctx.inputs.ref
+    order = ctx.inputs.order
     spec = CredentialRotationSpec.model_validate(order.spec)
     if spec.target not in (ADMIN, ACCOUNT):
         message = f"The target {spec.target!r} is neither {ADMIN} nor {ACCOUNT}."
-        return Decision(verdict=refusal(reasons.UNSUPPORTED, message, final=True))
+        return Decision(verdict=false_verdict(reasons.UNSUPPORTED, message, final=True))
     # An earlier attempt of this step may have written the status.
     live = await ctx.home.get(CREDENTIAL_ROTATION, ref.namespace, ref.name) or {}
     status = CredentialRotationStatus.model_validate(live.get("status") or {})
-    days = (spec.interval_days, spec.pre_rotation_days, spec.grace_period_days)
-    if any(each is not None for each in days) and status.observed_generation != order.generation:
-        await _event(
-            ctx, "ScheduledRotationDeferred", "intervalDays, preRotationDays and gracePeriodDays have no effect."
-        )
-    found = await (_admin_credential(ctx) if spec.target == ADMIN else _account(ctx, spec.keystone_service))
-    if isinstance(found, Verdict):
-        return Decision(verdict=found)
-    progress = decide(spec, order.generation, status, found.target)
-    if progress.request and ctx.guard is not None:
+    ignored_fields = (spec.interval_days, spec.pre_rotation_days, spec.grace_period_days)
+    if any(days is not None for days in ignored_fields) and status.observed_generation != order.generation:
+        message = "intervalDays, preRotationDays and gracePeriodDays have no effect."
+        await _record_event(ctx, "ScheduledRotationDeferred", message)
+
+    if spec.target == ADMIN:
+        credential = await _admin_credential(ctx)
+    else:
+        credential = await _account(ctx, spec.keystone_service)
+    if isinstance(credential, Verdict):
+        return Decision(verdict=credential)
+
+    decision = decide(spec, order.generation, status, credential.target)
+    if decision.request and ctx.guard is not None:
         await ctx.guard.check()
         if status.last_triggered_generation != order.generation:
-            meta = {"uid": order.uid, "resourceVersion": live["metadata"]["resourceVersion"]}
-            record: dict[str, object] = {"lastTriggeredGeneration": order.generation, "replaces": progress.replaces}
-            record["targetState"] = found.target.state or None
-            await ctx.home.patch(
-                CREDENTIAL_ROTATION, ref.namespace, ref.name, {"metadata": meta, "status": record}, sub="status"
-            )
-        await _event(ctx, "RotationNudged", f"{found.target.title} is to be replaced.")
-        await found.request()
-    return Decision(
-        verdict=progress.verdict, fields={} if progress.replaces else {"replaces": None, "targetState": None}
-    )
+            await _record_start(ctx, live["metadata"]["resourceVersion"], decision.replaces, credential.target)
+        await _record_event(ctx, "RotationNudged", f"{credential.target.title} is to be replaced.")
+        await credential.request()
+    if decision.replaces:
+        return Decision(verdict=decision.verdict)
+    return Decision(verdict=decision.verdict, fields={"replaces": None, "targetState": None})
 
 
-async def _admin_credential(ctx: StepContext) -> _Found | Verdict:
+async def _record_start(ctx: StepContext, resource_version: str, replaces: str, target: Target) -> None:
+    """Writes into the status which credential is to be replaced. It precedes the request, so no retry rotates twice."""
+    ref = ctx.inputs.ref
+    order = ctx.inputs.order
+    change = {
+        "metadata": {"uid": order.uid, "resourceVersion": resource_version},
+        "status": {
+            "lastTriggeredGeneration": order.generation,
+            "replaces": replaces,
+            "targetState": target.state or None,
+        },
+    }
+    await ctx.home.patch(CREDENTIAL_ROTATION, ref.namespace, ref.name, change, sub="status")
+
+
+async def _admin_credential(ctx: StepContext) -> _Rotatable | Verdict:
+    """Reads the admin credential of the plane in the rotation's namespace."""
     namespace = ctx.inputs.ref.namespace
     try:
         listed = (await ctx.management.list(CONTROL_PLANE, namespace))["items"]
     except ClusterError as error:
         if error.transient:
             raise
-        return refusal(reasons.PLANE_LIST_ERROR, str(error))
-    plane = targets.only_plane(namespace, [ControlPlane.model_validate(each) for each in listed])
+        return false_verdict(reasons.PLANE_LIST_ERROR, str(error))
+    plane = targets.only_plane(namespace, [ControlPlane.model_validate(raw) for raw in listed])
     if isinstance(plane, Verdict):
         return plane
     registry = ctx.kinds.registry
     served = CONTROL_PLANE.kind in registry.resources and registry.serves(CONTROL_PLANE.kind, listed[0])
     live = await _read(ctx, KORC_APPLICATION_CREDENTIAL, namespace, targets.admin_credential_name(plane))
-    return _Found(targets.admin_credential(plane, live, served=served), partial(_empty_marks, ctx, live))
+    return _Rotatable(
+        targets.admin_credential(plane, live, served=served), partial(_request_admin_credential, ctx, live)
+    )
 
 
-async def _empty_marks(ctx: StepContext, live: Child | None) -> None:
-    marks = {key: "" for key in targets.ADMIN_MARKS if live and live.metadata.annotations.get(key)}
-    if live is not None and marks:
-        meta = live.metadata
-        change = {"metadata": {"resourceVersion": meta.resource_version, "annotations": marks}}
+async def _request_admin_credential(ctx: StepContext, live: Child | None) -> None:
+    """Empties the annotation that makes CobaltCore replace the credential, unless it is empty already."""
+    if live is None:
+        return
+    meta = live.metadata
+    emptied = {key: "" for key in targets.ADMIN_MARKS if meta.annotations.get(key)}
+    if emptied:
+        change = {"metadata": {"resourceVersion": meta.resource_version, "annotations": emptied}}
         await ctx.management.patch(KORC_APPLICATION_CREDENTIAL, meta.namespace, meta.name, change)
 
 
-async def _account(ctx: StepContext, name: str) -> _Found | Verdict:
+async def _account(ctx: StepContext, name: str) -> _Rotatable | Verdict:
+    """Reads the credential that the KeystoneService `name` delivers."""
     if not name:
         message = "spec.keystoneService is missing. Delete this rotation and create it again with that field."
-        return refusal(reasons.MISSING_SERVICE, message, final=True)
+        return false_verdict(reasons.MISSING_SERVICE, message, final=True)
     ref = OrderRef(kind=KEYSTONE_SERVICE.kind, cluster="", namespace=ctx.inputs.ref.namespace, name=name)
     with error_context("fetching KeystoneService"):
         service = await ctx.management.get(KEYSTONE_SERVICE, ref.namespace, name)
     if service is None:
-        return refusal(reasons.SERVICE_NOT_FOUND, f"KeystoneService {ref.key} does not exist.")
+        return false_verdict(reasons.SERVICE_NOT_FOUND, f"KeystoneService {ref.key} does not exist.")
     if not service["spec"].get("account"):
-        return refusal(reasons.NO_ACCOUNT, f"KeystoneService {ref.key} declares no account.")
+        return false_verdict(reasons.NO_ACCOUNT, f"KeystoneService {ref.key} declares no account.")
     with error_context("fetching ControlPlane"):
         raw = await ctx.management.get(CONTROL_PLANE, *plane_of(service))
-    services, plane_key = ctx.kinds.registry[ref.kind], "/".join(plane_of(service))
+
+    services = ctx.kinds.registry[ref.kind]
+    plane_key = "/".join(plane_of(service))
     order = OrderSeen(
         uid=service["metadata"]["uid"], plane_key=plane_key, spec=service["spec"], status=service.get("status") or {}
     )
     inputs = StepInput(ref=ref, order=order, plane=ControlPlane.model_validate(raw) if raw else None)
     if gate := services.consent(ref, plane_key, inputs.plane):
-        return refusal(gate.reason, gate.message)
-    plane, marks = inputs.admitted_plane, services.marks(ref, order.uid)
+        return false_verdict(gate.reason, gate.message)
+
+    plane = inputs.admitted_plane
+    marks = services.marks(ref, order.uid)
     user = await _read(ctx, KORC_USER, plane.namespace, f"{marks.prefix}user")
     credentials = {} if targets.delivers_password(service) else await _credentials(ctx, Manifests(marks, plane))
     target = targets.account(service, plane, marks, user, credentials)
     if isinstance(target, Verdict):
         return target
-    return _Found(target, partial(ctx.kinds.request_rotation, ctx, inputs, int(target.current or 0)))
+    return _Rotatable(target, partial(ctx.kinds.request_rotation, ctx, inputs, int(target.current or 0)))
 
 
 async def _credentials(ctx: StepContext, children: Manifests) -> dict[int, Child]:
-    """An account's K-ORC ApplicationCredentials, by generation."""
-    resource, namespace = KORC_APPLICATION_CREDENTIAL, children.plane.namespace
+    """Reads an account's K-ORC ApplicationCredentials, and returns them by generation."""
+    resource = KORC_APPLICATION_CREDENTIAL
+    namespace = children.plane.namespace
     listed = await ctx.management.list(resource, namespace, labels=children.marks.labels)
     live = {Key(resource, namespace, raw["metadata"]["name"]): child_of(resource, raw) for raw in listed["items"]}
     return children.generations(resource, CREDENTIAL, Seen(children=live, now=datetime.now(UTC)))
@@ -148,11 +175,13 @@ async def _read(ctx: StepContext, resource: Kind, namespace: str, name: str) -> 
     return child_of(resource, raw) if raw else None
 
 
-async def _event(ctx: StepContext, reason: str, message: str) -> None:
-    """Records an Event. Its name makes it the only one with this reason for the generation."""
+async def _record_event(ctx: StepContext, reason: str, message: str) -> None:
+    """Creates an Event on the rotation, at most once for each reason and generation of the spec."""
     if ctx.guard is None:
         return
-    ref, order, now = ctx.inputs.ref, ctx.inputs.order, rfc3339(datetime.now(UTC))
+    ref = ctx.inputs.ref
+    order = ctx.inputs.order
+    now = rfc3339(datetime.now(UTC))
     about = {"apiVersion": CREDENTIAL_ROTATION.api_version, "kind": ref.kind, "uid": order.uid}
     body = {
         "metadata": {"name": f"{order.uid}.{order.generation}.{reason.lower()}", "namespace": ref.namespace},
@@ -167,7 +196,7 @@ async def _event(ctx: StepContext, reason: str, message: str) -> None:
     }
     try:
         await ctx.management.create(EVENT, body)
-    except Conflict:
+    except Conflict:  # an earlier attempt has created it
         return
     except ClusterError as error:  # a quota on events must not stop a rotation
         _log.warning("the event %s was not recorded: %s", reason, error, extra=ctx.log)

@@ -25,7 +25,7 @@ from workflows.delivery.overlap import VALUE
 from workflows.keystone.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, Membership
 from workflows.keystoneapplicationcredential import decide, kind, reasons
 from workflows.logins import clouds, passwords
-from workflows.logins.delivery import NOT_PUBLISHED, no_authority, not_published, unpublished
+from workflows.logins.delivery import NOT_PUBLISHED, no_authority, not_published, unpublished, unreadable
 from workflows.logins.generations import Series
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import child_of
@@ -38,13 +38,15 @@ _log = logging.getLogger(__name__)
 async def provision_credential(ctx: StepContext) -> Decision:
     """Checks the references, then makes, switches and removes generations."""
     if ctx.options.backup and ctx.inputs.order.status.get("credentialGeneration"):
+        # The store serves the delivery, which runs for a live credential even if this step refuses the order.
         await stores.attend(ctx, ctx.plane.namespace)
-    found = await references.targets(ctx)
-    if refused := decide.refusal(ctx.inputs, found):
+    targets = await references.targets(ctx)
+    if refused := decide.check_references(ctx.inputs, targets):
         return await credentials.suspend(ctx, refused)
-    member = await membership.read(ctx, found)
-    series = decide.series(ctx.inputs, ctx.children, member, found["role"])
-    if isinstance(access := await _access(ctx, series, member, found), Verdict):
+    member = await membership.read(ctx, targets)
+    series = decide.series(ctx.inputs, ctx.children, member, targets["role"])
+    access = await _access(ctx, series, member, targets)
+    if isinstance(access, Verdict):
         return await credentials.suspend(ctx, access)
     await ctx.record_cluster()
     status = CredentialStatus.model_validate(ctx.inputs.order.status)
@@ -53,7 +55,7 @@ async def provision_credential(ctx: StepContext) -> Decision:
 
 @implements(kind.DELIVER)
 async def deliver_credential(ctx: StepContext) -> Decision:
-    """Delivers the live generation."""
+    """Writes the live generation's login into the Secret in the order's namespace."""
     if refused := unpublished(ctx.plane, ctx.inputs.ref):
         return Decision(verdict=refused)
     status = CredentialStatus.model_validate(ctx.inputs.order.status)
@@ -64,25 +66,31 @@ async def deliver_credential(ctx: StepContext) -> Decision:
     block = KeystoneApplicationCredentialSpec.model_validate(ctx.inputs.order.spec).secret
     consumer = await consumer_of(ctx, block, secret, ctx.plane.namespace)
     values = clouds.credential_login(consumer.cloud, status.id, secret)
-    return await deliver(ctx, decide.LAYOUT, values, consumer.additional(values))
+    additional = consumer.additional(values)
+    decision = await deliver(ctx, decide.LAYOUT, values, additional)
+    refused = unreadable(additional)
+    if refused and decision.verdict.status:
+        return replace(decision, verdict=refused)
+    return decision
 
 
 @implements(kind.REVOKE)
 async def revoke_credentials(ctx: StepContext) -> Removing:
-    """Without the plane, the next stage deletes the credentials with the login that they have."""
+    """Revokes all credentials of the deleted order in Keystone."""
     if ctx.inputs.plane is None:
-        return Removing()
+        return Removing()  # the next stage deletes the children, and K-ORC uses the login that they have
     return await credentials.revoke(ctx, await _access_for_teardown(ctx))
 
 
 async def _access_for_teardown(ctx: StepContext) -> credentials.Access | None:
-    """None if the user's login is unknown. That holds nothing, because the plane's admin can delete too."""
+    """Returns the user's login, or None if it is unknown. The teardown then goes on with the plane's admin."""
     try:
-        found = await references.targets(ctx)
-        if not (found["user"] and found["project"]):
+        targets = await references.targets(ctx)
+        if not (targets["user"] and targets["project"]):
             return None
-        member = await membership.read(ctx, found)
-        access = await _access(ctx, decide.series(ctx.inputs, ctx.children, member, found["role"]), member, found)
+        member = await membership.read(ctx, targets)
+        series = decide.series(ctx.inputs, ctx.children, member, targets["role"])
+        access = await _access(ctx, series, member, targets)
     except ClusterError as error:
         _log.info("the login was not renewed: %s", error, extra=ctx.log)
         return None
@@ -95,9 +103,9 @@ async def request_credential(ctx: StepContext, generation: int) -> None:
 
 
 async def _access(
-    ctx: StepContext, series: Series, member: Membership, found: Mapping[str, Sequence[Object]]
+    ctx: StepContext, series: Series, member: Membership, targets: Mapping[str, Sequence[Object]]
 ) -> credentials.Access | Verdict:
-    """The user's password login on the project, with the URL that K-ORC reaches."""
+    """Returns the user's password login with which K-ORC makes credentials, or the condition while there is none."""
     plane = ctx.plane
     if not member.project.project_name:
         message = "The KeystoneProject has no status.projectName yet."
@@ -109,8 +117,12 @@ async def _access(
     if not plane.service_auth_url:
         message = not_published(plane.key, "the management cluster")
         return not_ready(reasons.CREDENTIAL_READY, NOT_PUBLISHED, message, REFRESH_SECONDS)
-    if (access := await credentials.access(ctx, series, password)) is None:
+    access = await credentials.access(ctx, series, password)
+    if access is None:
         return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING_FOR_CA, no_authority(plane))
+
     raw = await ctx.management.get(KORC_USER, plane.namespace, member.user_children.name("user"))
-    state = decide.password_state(found["user"][0], child_of(KORC_USER, raw) if raw else None, datetime.now(UTC))
-    return replace(access, login=replace(access.login, password=state, grants=decide.grants(found["role"])))
+    korc_user = child_of(KORC_USER, raw) if raw else None
+    password_state = decide.password_state(targets["user"][0], korc_user, datetime.now(UTC))
+    login = replace(access.login, password=password_state, grants=decide.grants(targets["role"]))
+    return replace(access, login=login)

@@ -28,7 +28,7 @@ from workflows.keystoneuser import kind, manifests, reasons, schedule
 from workflows.keystoneuser.decide import FindDelay, UserOrder, check_not_reserved, decide
 from workflows.keystoneuser.scope import ProjectScope, project_scope
 from workflows.logins import clouds, passwords
-from workflows.logins.delivery import unpublished
+from workflows.logins.delivery import unpublished, unreadable
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.verdict import Verdict, not_ready
@@ -77,8 +77,10 @@ async def deliver_password(ctx: StepContext) -> Decision:
     if isinstance(login, Verdict):
         return Decision(verdict=login)
     decision = await deliver(ctx, manifests.LAYOUT, login.values, login.additional)
-    if login.refused and decision.verdict.status:
-        return replace(decision, verdict=login.refused)
+    # The old password has ended, so the new one is delivered even if the order is not Ready with it.
+    refused = login.refused or unreadable(login.additional)
+    if refused and decision.verdict.status:
+        return replace(decision, verdict=refused)
     return decision
 
 

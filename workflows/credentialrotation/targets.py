@@ -1,4 +1,4 @@
-"""The two credentials that can be rotated, described alike for `decide`."""
+"""Describes in one form the two things that can be rotated: a plane's admin credential, and a service's account."""
 
 from __future__ import annotations
 
@@ -23,15 +23,16 @@ ADMIN_MARKS = ("cobaltcore.c5c3.io/admin-password-hash", "forge.c5c3.io/admin-pa
 
 @dataclass(frozen=True, kw_only=True)
 class Target:
-    """A credential.
+    """The credential that a CredentialRotation names.
 
-    current  identifies the one that is in use, and changes with a rotation; empty while there is none
-    state    changes with every other effect of a request
-    works    the current one is delivered, or Available
-    missing  the verdict while it does not exist
-    barred   the verdict while no rotation may be requested
-    paused   the verdict while its owner or the plane is paused
-    cause    its owner's latest report, as a sentence
+    title    names it at the start of a sentence
+    current  its generation or uid, which changes with a rotation; empty while there is none
+    state    a text that changes when a request has another effect than a rotation
+    works    the current credential is delivered, or Available
+    missing  the rotation's condition while the credential does not exist
+    blocker  the rotation's condition while no rotation may be requested
+    paused   the rotation's condition while the KeystoneService or the plane is paused
+    cause    a sentence on what a running rotation waits for
     """
 
     title: str
@@ -39,23 +40,27 @@ class Target:
     state: str = ""
     works: bool
     missing: Verdict | None = None
-    barred: Verdict | None = None
+    blocker: Verdict | None = None
     paused: Verdict | None = None
     cause: str = ""
 
 
-def refusal(reason: str, message: str, *, final: bool = False) -> Verdict:
-    """A final refusal is not checked again until the rotation is edited."""
-    return not_ready(reasons.READY, reason, message, None) if final else not_ready(reasons.READY, reason, message)
+def false_verdict(reason: str, message: str, *, final: bool = False) -> Verdict:
+    """Returns a False `Ready` condition. A `final` one is not checked again until the rotation is edited."""
+    if final:
+        return not_ready(reasons.READY, reason, message, requeue_after=None)
+    return not_ready(reasons.READY, reason, message)
 
 
 def only_plane(namespace: str, planes: Sequence[ControlPlane]) -> ControlPlane | Verdict:
+    """Returns the namespace's ControlPlane, or the False condition if it has none or several."""
     if not planes:
-        return refusal(reasons.NO_PLANE, f"Namespace {namespace} has no ControlPlane; create the rotation beside it.")
+        message = f"Namespace {namespace} has no ControlPlane; create the rotation beside it."
+        return false_verdict(reasons.NO_PLANE, message)
     if len(planes) > 1:
-        names = ", ".join(sorted(each.metadata.name for each in planes))
+        names = ", ".join(sorted(plane.metadata.name for plane in planes))
         message = f"Namespace {namespace} has several ControlPlanes ({names}), so it is unknown which one is meant."
-        return refusal(reasons.AMBIGUOUS_PLANE, message, final=True)
+        return false_verdict(reasons.AMBIGUOUS_PLANE, message, final=True)
     return planes[0]
 
 
@@ -64,7 +69,11 @@ def admin_credential_name(plane: ControlPlane) -> str:
 
 
 def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -> Target:
-    """`served` is True for a plane that this product serves."""
+    """Describes the application credential with which CobaltCore's K-ORC logs in as the plane's admin.
+
+    live    its K-ORC ApplicationCredential
+    served  c5c3-orders serves the plane, and not CobaltCore
+    """
     title = f"ApplicationCredential {plane.namespace}/{admin_credential_name(plane)}"
     if live is None:
         message = f"{title} does not exist."
@@ -73,18 +82,18 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
                 f"ControlPlane {plane.key} is served by c5c3-orders, which makes no admin application credential. To"
                 " replace its login, change its Secret, and delete this rotation."
             )
-        missing = refusal(reasons.WAITING_FOR_CREDENTIAL, message)
+        missing = false_verdict(reasons.WAITING_FOR_CREDENTIAL, message)
         return Target(title=title, current="", works=False, missing=missing, cause=message)
-    barred = None
+    blocker = None
     if live.deleting:
-        barred = refusal(reasons.WAITING_FOR_CREDENTIAL, f"{title} is being deleted.")
+        blocker = false_verdict(reasons.WAITING_FOR_CREDENTIAL, f"{title} is being deleted.")
     elif not is_true(plane.status.conditions, "KORCReady"):
-        barred = refusal(reasons.WAITING_FOR_CREDENTIAL, f"KORCReady of ControlPlane {plane.key} is not True.")
+        blocker = false_verdict(reasons.WAITING_FOR_CREDENTIAL, f"KORCReady of ControlPlane {plane.key} is not True.")
     return Target(
         title=title,
         current=live.metadata.uid,
         works=korc.available(live) and not live.deleting,
-        barred=barred,
+        blocker=blocker,
         paused=_paused(f"ControlPlane {plane.key}") if plane.paused else None,
         cause="The plane's operator replaces it, and has to be running.",
     )
@@ -93,15 +102,15 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
 def account(
     service: Body, plane: ControlPlane, marks: Marks, user: Child | None, credentials: Mapping[int, Child]
 ) -> Target | Verdict:
-    """The credential that a KeystoneService delivers.
+    """Describes the password or application credential that a KeystoneService delivers.
 
-    user         the object with the name of its K-ORC User
+    user         its K-ORC User, or a foreign object of that name
     credentials  its K-ORC ApplicationCredentials, by generation
     """
     key = f"{service['metadata']['namespace']}/{service['metadata']['name']}"
     if user is not None and not marks.own(user.metadata):
         message = f"User {plane.namespace}/{user.metadata.name} does not belong to KeystoneService {key}."
-        return refusal(reasons.FOREIGN_ACCOUNT, message)
+        return false_verdict(reasons.FOREIGN_ACCOUNT, message)
 
     status = service.get("status") or {}
     reported = AccountStatus.model_validate(status.get("account") or {})
@@ -115,17 +124,23 @@ def account(
         last_failed = max((number for number, child in credentials.items() if failed(child)), default=0)
         state = f"{reported.password_generation or 0}/{last_failed}"
 
-    ready = find(tuple(map(Condition.model_validate, status.get("conditions") or ())), "AccountReady")
-    unmade = refusal(reasons.WAITING_FOR_ACCOUNT, f"The account of KeystoneService {key} has no {noun} yet.")
-    gate = gates.admin_credential(plane)
-    barred = refusal(gate.reason, gate.message) if gate else None
+    conditions = tuple(Condition.model_validate(raw) for raw in status.get("conditions") or ())
+    ready = find(conditions, "AccountReady")
+    not_made_yet = false_verdict(
+        reasons.WAITING_FOR_ACCOUNT, f"The account of KeystoneService {key} has no {noun} yet."
+    )
+    blocker = None
+    if gate := gates.admin_credential(plane):
+        blocker = false_verdict(gate.reason, gate.message)
+    elif not generation:
+        blocker = not_made_yet
     return Target(
         title=f"The {noun} of KeystoneService {key}",
         current=str(generation or ""),
         state=state,
         works=ready is not None and ready.status == "True",
-        missing=unmade if user is None else None,
-        barred=barred or (None if generation else unmade),
+        missing=not_made_yet if user is None else None,
+        blocker=blocker,
         paused=_account_paused(service, key, plane),
         cause=f"Its AccountReady reads: {ready.message}" if ready else "",
     )
@@ -145,4 +160,4 @@ def _account_paused(service: Body, key: str, plane: ControlPlane) -> Verdict | N
 
 
 def _paused(owner: str) -> Verdict:
-    return refusal(reasons.PAUSED, f"The annotation {PAUSED} on {owner} stops the rotation until it is removed.")
+    return false_verdict(reasons.PAUSED, f"The annotation {PAUSED} on {owner} stops the rotation until it is removed.")

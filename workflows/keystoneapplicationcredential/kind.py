@@ -4,6 +4,7 @@ Its functions are in `activities/kinds/keystoneapplicationcredential.py`.
 """
 
 from dataclasses import replace
+from functools import partial
 
 from workflows.access.cutoffs import REVOKE_CREDENTIALS
 from workflows.api import kinds
@@ -11,7 +12,16 @@ from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicati
 from workflows.api.rotation import CredentialStatus
 from workflows.declaration.kind import Identity, OrderKind, own_claim
 from workflows.declaration.references import Reference
-from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Stage, Step
+from workflows.declaration.steps import (
+    RELEASE_CLAIMS,
+    ConditionType,
+    Delete,
+    Removal,
+    Rotation,
+    Stage,
+    Step,
+    read_next_rotation,
+)
 from workflows.delivery import backup
 from workflows.delivery.removal import BACKUPS
 from workflows.delivery.secret import DELIVERED_SECRET
@@ -33,10 +43,12 @@ DELIVER = Step(
     _DELIVERY,
     after=PROVISION,
     skipped=decide.LAYOUT.skipped,
-    despite=lambda inputs: bool(inputs.order.status.get("credentialID")),
+    despite=lambda inputs: bool(
+        inputs.order.status.get("credentialID")
+    ),  # the live credential works while the next fails
 )
 REVOKE = Stage("revoke the credentials, and keep the user's login current meanwhile")
-ROTATION = Rotation("request_credential", upcoming=decide.announced)
+ROTATION = Rotation("request_credential", upcoming=partial(read_next_rotation, "credentialGeneration", "nextRotation"))
 _BESIDE_THE_PLANE = (BACKUPS, *credentials.CHILDREN, *PROOFS)
 
 KIND = OrderKind(

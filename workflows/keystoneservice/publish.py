@@ -33,12 +33,14 @@ class Content(Model):
     source   the fingerprint of each value of the source Secret
     expires  when Keystone stops accepting the password
     rotates  when the schedule replaces the password
+    fault    why clients would misread one of the values. They are delivered all the same, because the others work
     """
 
     digest: str
     source: dict[str, str]
     expires: str | None = None
     rotates: datetime | None = None
+    fault: str = ""
 
 
 def decide_publish(order: ServiceOrder, generation: int, content: Content | None, seen: Seen) -> Decision:
@@ -55,6 +57,7 @@ def decide_publish(order: ServiceOrder, generation: int, content: Content | None
         or _check_push(order, content, seen)
         or _check_foreign_secret(order, seen)
         or _check_fetch(order, content, seen)
+        or _check_readable(content)
         or _delivered(order, content, seen.now)
     )
 
@@ -170,6 +173,10 @@ def _push_again(pushed: Child, external: Child | None, consumer: Child | None, n
     if now - datetime.fromisoformat(fetched_at) < _STALE_PAUSE:
         return ()
     return (annotate(reference_to(pushed), delivery.PUSH_AGAIN, fetched_at),)
+
+
+def _check_readable(content: Content) -> Decision | None:
+    return _error(content.fault) if content.fault else None
 
 
 def _delivered(order: ServiceOrder, content: Content, now: datetime) -> Decision:

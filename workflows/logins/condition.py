@@ -1,4 +1,4 @@
-"""The condition of an order's application credentials.
+"""Builds the condition of an order's application credentials.
 
 It stays True during a rotation, because the live generation works. It turns False once the successor, or the revocation
 of a replaced generation, has failed for minutes.
@@ -31,7 +31,7 @@ class Reporting:
 
 
 def blocker(generations: Generations, state: ChildState, removing: Removing) -> ChildState | None:
-    """What makes the condition False, if anything does. `state` is that of the wanted generation."""
+    """Returns the state that makes the condition False, or None. `state` is that of the wanted generation."""
     live = generations.live
     if not live or state.phase in (Phase.REFUSED, Phase.FAILED):
         return state
@@ -53,7 +53,7 @@ def blocker(generations: Generations, state: ChildState, removing: Removing) -> 
 
 
 def working(generations: Generations, reporting: Reporting, message: str, waits_for: str) -> Decision:
-    """The True condition. `waits_for` describes unfinished work, for which the order is requeued."""
+    """Returns the True condition. If `waits_for` describes unfinished work, the order is checked again soon."""
     delete_at = generations.status.previous_delete_at
     if generations.in_grace and delete_at:
         message += f" Generation {generations.previous} is deleted at {rfc3339(delete_at)}."
@@ -74,20 +74,20 @@ def working(generations: Generations, reporting: Reporting, message: str, waits_
     return Decision(verdict=verdict, linger=korc_is_busy(generations.seen))
 
 
-def summary(generations: Generations, access: ChildState) -> str:
-    """Names the live generation, and the obstacles to later ones."""
+def summary(generations: Generations, login_state: ChildState) -> str:
+    """Returns the message of the True condition. It names the live generation, and any obstacle to the next one."""
     series = generations.terms
     sentences = [f"Generation {generations.live} (id {generations.reported().id}) logs in as {series.holder}."]
-    if series.barred:
-        sentences.append(series.barred.message)
-    if access.phase is Phase.FAILED:
-        sentences.append(access.message)
+    if series.creation_blocker:
+        sentences.append(series.creation_blocker.message)
+    if login_state.phase is Phase.FAILED:
+        sentences.append(login_state.message)
     sentences.append(leftovers_remark(generations, generations.leftovers_of(generations.live)))
     return " ".join(sentences).strip()
 
 
 def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
-    """Warns of credentials without a child. `leftovers` lists the known ones. None means no warning."""
+    """Warns of credentials in Keystone that no child manages. `leftovers` is a value of `Generations.leftovers`."""
     if leftovers is None:
         return ""
     named = f", such as {leftovers}" if leftovers else ""
@@ -98,7 +98,7 @@ def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
 
 
 def pending(generations: Generations, removing: Removing) -> str:
-    """Describes a wait that no date ends. Empty if there is none."""
+    """Describes an unfinished removal, delivery or rotation. Empty if there is none."""
     if removing.left:
         return f"The order waits for {removing.left[0]}."
     if generations.previous and not generations.in_grace:
@@ -109,12 +109,13 @@ def pending(generations: Generations, removing: Removing) -> str:
 
 
 def korc_is_busy(seen: Seen) -> bool:
-    """True if K-ORC is at work on any child. Secrets have no spec."""
-    return any(child.spec and not korc.idle(child) for child in seen.children.values())
+    """True if K-ORC is at work on any child."""
+    korc_children = (child for child in seen.children.values() if child.spec)  # Secrets have no spec
+    return any(not korc.idle(child) for child in korc_children)
 
 
 def revoking_since(generations: Generations) -> datetime | None:
-    """When the oldest revocation that has not ended began. That can be long after the end of a grace period."""
+    """Returns the time at which the oldest unfinished revocation began, or None if there is none."""
     times = []
     for revocation in revocations(generations.terms.children.marks, generations.seen):
         if revocation.kind == KORC_APPLICATION_CREDENTIAL:
@@ -135,7 +136,11 @@ def _revocation_deadline(generations: Generations) -> datetime | None:
 
 
 def _rotation_deadline(generations: Generations) -> datetime | None:
-    """When a rotation counts as failed: Keystone keeps refusing it, or the delivered credential is about to expire."""
+    """Returns the time from which an unfinished rotation makes the condition False, or None if it never does.
+
+    That is a few minutes after Keystone began to refuse the successor, or after the last moment at which clients could
+    still have had a whole grace period.
+    """
     status = generations.status
     is_rotating = generations.wanted != generations.live
 
@@ -149,6 +154,7 @@ def _rotation_deadline(generations: Generations) -> datetime | None:
         return None  # the wait for the delivery has a condition of its own
     if generations.in_grace and not is_rotating:
         return None  # the next rotation waits for the end of the grace period, which is no failure
+    # The minutes count from the latest of these, so that a rotation that could only begin late has them too.
     last_chance = status.expires_at - generations.terms.schedule.grace_period
     starts = (last_chance, generations.wanted_since, status.previous_delete_at, status.last_rotation)
     return max(filter(None, starts)) + korc.REFUSAL_PATIENCE

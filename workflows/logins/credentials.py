@@ -16,61 +16,62 @@ from workflows.keystone import korc
 from workflows.keystone.child import blocked, decide_child, switch_login
 from workflows.keystone.declared import CREDENTIALS, PROJECTS, SECRETS, USERS
 from workflows.keystone.revocation import LOGIN, revocations
-from workflows.logins import condition
+from workflows.logins import condition, legacy
 from workflows.logins.condition import Reporting
-from workflows.logins.generations import ROLES, Generations, Series, failed
+from workflows.logins.generations import Generations, Origin, Series, failed
 from workflows.logins.login import Login, decide_login, is_probed, withdraw
-from workflows.reconcile.decision import Act, Decision, Write, annotate, write
+from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.ownership import refusal
 
 CHILDREN = (CREDENTIALS, PROJECTS, USERS, SECRETS)
-"""The children of a series. Projects and Users are probes."""
+"""The kinds of the children that application credentials need. The Projects and Users among them are probes."""
 
 _NUMBERED = re.compile(f"({CREDENTIAL}|{VALUE})([0-9]+)((-[a-z]+)?-probe)?")
 
 
 def generation_in(suffix: str) -> int:
-    """The generation to which the child with this suffix belongs, or 0."""
-    found = _NUMBERED.fullmatch(suffix)
-    return int(found[2]) if found else 0
+    """Returns the generation in a child's suffix: 3 for `secret-v3` or `credential-v3-probe`, 0 for `login`."""
+    match = _NUMBERED.fullmatch(suffix)
+    return int(match[2]) if match else 0
 
 
 def decide_credentials(
     series: Series, status: CredentialStatus, login: Login, reporting: Reporting, seen: Seen
 ) -> Decision:
-    """The condition, the next writes, and the fields of `CredentialStatus`."""
+    """Returns the condition, the next writes, and the new fields of `CredentialStatus`."""
     generations = Generations(series, status, seen).recovered()
-    if series.barred and not generations.live:
-        return Decision(verdict=series.barred, writes=withdraw(series.children, seen), fields=_fields(generations))
-    access = _access(generations, login)
-    if access.phase is Phase.REFUSED:
-        decision = blocked(reporting.type, series.children.plane, access, reporting.reasons)
+    if series.creation_blocker and not generations.live:
+        writes = withdraw(series.children, seen)
+        return Decision(verdict=series.creation_blocker, writes=writes, fields=_fields(generations))
+    login_state = _decide_login(generations, login)
+    if login_state.phase is Phase.REFUSED:
+        decision = blocked(reporting.type, series.children.plane, login_state, reporting.reasons)
         return replace(decision, fields=_fields(generations))
 
     wanted = generations.wanted
     if wanted == generations.live:
-        state = _observed(generations, wanted, access)
+        state = _reported_state(generations, wanted, login_state)
     else:
-        state = _made(generations, wanted, access)
+        state = _decide_successor(generations, wanted, login_state)
         if state.ready:
             generations = generations.switched(wanted, seen.now)
 
-    removing = _removal(generations, wanted)
+    removing = _decide_removal(generations, wanted)
     if not removing.left:
         generations = generations.with_revocation_confirmed()
 
-    if series.barred and wanted != generations.live:
-        decision = Decision(verdict=series.barred)
+    if series.creation_blocker and wanted != generations.live:
+        decision = Decision(verdict=series.creation_blocker)
     elif blocker := condition.blocker(generations, state, removing):
         decision = blocked(reporting.type, series.children.plane, blocker, reporting.reasons)
     else:
         pending = state.message or condition.pending(generations, removing)
-        decision = condition.working(generations, reporting, condition.summary(generations, access), pending)
+        decision = condition.working(generations, reporting, condition.summary(generations, login_state), pending)
 
     # After a refused login, the step waits for the imports that find the cause.
-    finds_cause = access.phase is Phase.FAILED and condition.korc_is_busy(seen)
-    writes = (*access.writes, *state.writes, *removing.writes, *_roles_recorded(generations))
+    finds_cause = login_state.phase is Phase.FAILED and condition.korc_is_busy(seen)
+    writes = (*login_state.writes, *state.writes, *removing.writes, *legacy.record_roles(generations))
     return replace(decision, writes=writes, fields=_fields(generations), linger=decision.linger or finds_cause)
 
 
@@ -79,7 +80,7 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
     generations = Generations(series, status, seen).recovered()
     if generations.live:
         generations = generations.switched(0, seen.now)
-    removing = _removal(generations, 0)
+    removing = _decide_removal(generations, 0)
     pending = condition.pending(generations, removing)
     if removing.left and condition.revocation_is_overdue(generations):
         overdue = ChildState(phase=Phase.FAILED, message=f"A retired credential is not revoked. {pending}")
@@ -91,8 +92,11 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
 
 
 def decide_revocations(children: Manifests, login: Login | None, deleted: datetime | None, seen: Seen) -> Removing:
-    """Revokes the credentials of a deleted order. The user's login is kept current, or withdrawn if it is unknown."""
-    secret = children.own(SECRET, LOGIN, seen)
+    """Revokes all credentials of an order that is deleted or locked out.
+
+    login    the user's, with which K-ORC revokes them. With None, the plane's admin does that
+    deleted  when the order was deleted
+    """
 
     def keeps(name: str) -> bool:
         return not name.removeprefix(children.marks.prefix).startswith(CREDENTIAL)
@@ -100,74 +104,90 @@ def decide_revocations(children: Manifests, login: Login | None, deleted: dateti
     removing = decide_removal((CREDENTIALS, PROJECTS), children.marks, children.plane, seen, keeps, deleted)
     if not removing.left:
         return removing
-    if login is None or secret is None:
-        access = ChildState(phase=Phase.WAITING, writes=withdraw(children, seen, revoking=True))
+
+    if login is None or children.own(SECRET, LOGIN, seen) is None:
+        login_state = ChildState(phase=Phase.WAITING, writes=withdraw(children, seen, revoking=True))
     else:
-        access = decide_login(login, seen, needed_since=deleted, revoking=True)
-    if access.phase is Phase.FAILED:
-        removing = replace(removing, left=(*removing.left, f"the user's login. {access.message}"))
-    if access.writes or access.ready:
-        return replace(removing, writes=(*access.writes, *removing.writes))
-    # K-ORC needs a login even to set its finalizer on a restored child.
+        login_state = decide_login(login, seen, needed_since=deleted, revoking=True)
+    if login_state.phase is Phase.FAILED:
+        removing = replace(removing, left=(*removing.left, f"the user's login. {login_state.message}"))
+    if login_state.writes or login_state.ready:
+        return replace(removing, writes=(*login_state.writes, *removing.writes))
+
+    # The user's login cannot be used. K-ORC needs one even to set its finalizer on a restored child, so the children
+    # get the admin's before they are deleted.
     to_admin: list[Write] = []
     for child in children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen).values():
         if not child.deleting:
             to_admin += switch_login(child, children.plane.managed_cred_ref)
-    return replace(removing, writes=tuple(to_admin) or removing.writes)
+    return replace(removing, writes=tuple(to_admin)) if to_admin else removing
 
 
-def _access(generations: Generations, login: Login) -> ChildState:
-    """READY if K-ORC may make a credential with the user's login."""
+def _decide_login(generations: Generations, login: Login) -> ChildState:
+    """Returns the state of the Secret with the user's login. It is ready if K-ORC may make a credential with it."""
     series = generations.terms
-    if series.barred and generations.wanted != generations.live:
+    wanted = generations.wanted
+    if series.creation_blocker and wanted != generations.live:
+        # Without the login, K-ORC cannot finish a successor whose child exists already.
         return ChildState(phase=Phase.WAITING, writes=withdraw(series.children, generations.seen))
-    revoking = bool(_removal(generations, generations.wanted).left)
+    revoking = bool(_decide_removal(generations, wanted).left)
     needed_since = generations.wanted_since or condition.revoking_since(generations)
     return decide_login(login, generations.seen, needed_since=needed_since, revoking=revoking)
 
 
-def _made(generations: Generations, number: int, access: ChildState) -> ChildState:
+def _decide_successor(generations: Generations, number: int, login_state: ChildState) -> ChildState:
     """Makes a generation: first its Secret, then its credential. Neither is written again."""
     series = generations.terms
+    seen = generations.seen
     secret = series.secret(number, generations.leftovers)
-    credential = series.credential(number, generations.seen)
-    for body in (secret, credential):
-        if (live := generations.seen.of(body)) is not None and not series.children.marks.own(live.metadata):
-            message = refusal(body["kind"], live.metadata.namespace, live.metadata.name)
+    credential = series.credential(number, seen)
+    for manifest in (secret, credential):
+        live = seen.of(manifest)
+        if live is not None and not series.children.marks.own(live.metadata):
+            message = refusal(live.kind, live.metadata.namespace, live.metadata.name)
             return ChildState(phase=Phase.REFUSED, message=message)
+
     if number in generations.credentials:
-        return _begun(generations, number, access)
-    if series.barred:
+        return _existing_successor(generations, number, login_state)
+    if series.creation_blocker:
         return ChildState(phase=Phase.WAITING)
-    if credential["metadata"]["name"] in (each.name for each in revocations(series.children.marks, generations.seen)):
+    being_revoked = [revocation.name for revocation in revocations(series.children.marks, seen)]
+    if credential["metadata"]["name"] in being_revoked:
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is made again once it is revoked.")
-    if not generations.has_secret(number) and generations.seen.of(secret):
-        writes = write(Act.DELETE, secret)
-    elif not generations.has_secret(number):
-        writes = write(Act.CREATE, secret, log=condition.leftovers_remark(generations, generations.leftovers))
-    elif not access.ready:
-        return _without_login(number, access)
-    else:
-        lost = generations.live and not generations.has_secret(generations.live)
-        log = f"the secret of credential generation {generations.live} is lost; rotating" if lost else ""
-        writes = write(Act.CREATE, credential, log=log)
-    return ChildState(phase=Phase.WAITING, message=f"Generation {number} is about to be made.", writes=(writes,))
+
+    if not generations.has_secret(number):
+        if seen.of(secret):  # it has lost its value. A new Secret has another uid, which the description records
+            return _about_to_be_made(number, write(Act.DELETE, secret))
+        warning = condition.leftovers_remark(generations, generations.leftovers)
+        return _about_to_be_made(number, write(Act.CREATE, secret, log=warning))
+    if not login_state.ready:
+        return _without_login(number, login_state)
+    log = ""
+    if generations.live and not generations.has_secret(generations.live):
+        log = f"the secret of credential generation {generations.live} is lost; rotating"
+    return _about_to_be_made(number, write(Act.CREATE, credential, log=log))
 
 
-def _begun(generations: Generations, number: int, access: ChildState) -> ChildState:
-    """The state of a successor whose child exists."""
+def _about_to_be_made(number: int, next_write: Write) -> ChildState:
+    return ChildState(phase=Phase.WAITING, message=f"Generation {number} is about to be made.", writes=(next_write,))
+
+
+def _existing_successor(generations: Generations, number: int, login_state: ChildState) -> ChildState:
+    """Returns the state of a successor whose child exists. It is ready once the status may switch to it."""
     if generations.is_unusable(number):
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is unusable and is made again.")
-    state = _observed(generations, number, access)
-    restored = next(filter(generations.undecided, generations.credentials), 0)
-    if state.ready and restored:
-        message = f"K-ORC has yet to find generation {restored}: {korc.words(generations.credentials[restored])}"
-        return ChildState(phase=Phase.WAITING, message=message, child=generations.credentials[restored])
+    state = _reported_state(generations, number, login_state)
+    unchecked = generations.with_origin(Origin.UNCHECKED)
+    if state.ready and unchecked:
+        # Clients may be using a restored credential. It can get its grace period only once K-ORC has found it.
+        child = generations.credentials[unchecked[0]]
+        message = f"K-ORC has yet to find generation {unchecked[0]}: {korc.words(child)}"
+        return ChildState(phase=Phase.WAITING, message=message, child=child)
     return state
 
 
-def _observed(generations: Generations, number: int, access: ChildState) -> ChildState:
-    """The state that K-ORC reports. A latched transport error is a wait, because it is cleared."""
+def _reported_state(generations: Generations, number: int, login_state: ChildState) -> ChildState:
+    """Returns the state of a generation as K-ORC reports it."""
     child = generations.credentials.get(number)
     if child is None:
         return ChildState(phase=Phase.WAITING)
@@ -177,50 +197,55 @@ def _observed(generations: Generations, number: int, access: ChildState) -> Chil
     if failed(child):
         message = f"Generation {number} has failed, and only a higher generation replaces it. {state.message}"
         return replace(state, message=message)
-    if not access.ready:
-        return ChildState(phase=Phase.READY) if number == generations.live else _without_login(number, access)
+    if not login_state.ready:
+        if number == generations.live:
+            return ChildState(phase=Phase.READY)  # K-ORC cannot check it without the login, but it works for clients
+        return _without_login(number, login_state)
+    # Even if K-ORC has stopped after a network error, this is a wait, because the state's writes make it try again.
     message = f"Generation {number} is being made. {state.message}".strip()
     return replace(state, phase=Phase.WAITING, message=message)
 
 
-def _without_login(number: int, access: ChildState) -> ChildState:
-    return ChildState(phase=access.phase, message=f"Generation {number} cannot be made yet. {access.message}")
+def _without_login(number: int, login_state: ChildState) -> ChildState:
+    return ChildState(phase=login_state.phase, message=f"Generation {number} cannot be made yet. {login_state.message}")
 
 
-def _roles_recorded(generations: Generations) -> tuple[Write, ...]:
-    """A credential of an earlier release is taken to have the current roles, so that an upgrade rotates nothing."""
-    child = generations.credentials.get(generations.live)
-    if child is None or child.deleting or ROLES in child.metadata.annotations or not generations.terms.roles:
-        return ()
-    live = generations.terms.children.child(KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{generations.live}")
-    return (annotate(live, ROLES, generations.terms.role_list),)
+def _decide_removal(generations: Generations, wanted: int) -> Removing:
+    """Removes the generations that are neither live, wanted, delivered nor in their grace period.
 
-
-def _removal(generations: Generations, wanted: int) -> Removing:
-    """Removes the generations that are neither live, wanted, delivered nor in their grace period."""
+    wanted  0 if the order no longer declares application credentials
+    """
     children = generations.terms.children
     kept = generations.kept(wanted)
 
     def keeps(name: str) -> bool:
         suffix = name.removeprefix(children.marks.prefix)
-        if suffix.startswith(f"{LOGIN}-"):
+        if suffix == LOGIN:  # K-ORC needs it until the last credential is revoked
+            return bool(wanted or generations.credentials)
+        if suffix.startswith(f"{LOGIN}-"):  # the imports that find out why Keystone has refused the login
             return bool(wanted) and is_probed(children.own(SECRET, LOGIN, generations.seen))
-        if not (number := generation_in(suffix)):
-            return suffix != LOGIN or bool(wanted or generations.credentials)
-        linger = number in kept or (suffix.startswith(VALUE) and number in generations.credentials)
-        return linger and not suffix.endswith("-probe")
+        number = generation_in(suffix)
+        if not number:  # a child that has nothing to do with application credentials
+            return True
+        if suffix.endswith("-probe"):  # `decide_removal` itself keeps the probes of a running revocation
+            return False
+        if suffix.startswith(VALUE) and number in generations.credentials:  # a Secret goes after its credential
+            return True
+        return number in kept
 
     removing = decide_removal(CHILDREN, children.marks, children.plane, generations.seen, keeps)
-    return replace(removing, writes=tuple(_logged(generations, each) for each in removing.writes))
+    return replace(removing, writes=tuple(_with_log(planned, generations) for planned in removing.writes))
 
 
-def _logged(generations: Generations, writes: Write) -> Write:
-    if (writes.act, writes.kind) != (Act.DELETE, KORC_APPLICATION_CREDENTIAL):
-        return writes
-    if writes.name == generations.terms.children.name(f"{CREDENTIAL}{generations.previous}"):
+def _with_log(planned: Write, generations: Generations) -> Write:
+    """Adds a log line to the deletion of a credential. Other writes stay as they are."""
+    if planned.act is not Act.DELETE or planned.kind != KORC_APPLICATION_CREDENTIAL:
+        return planned
+    if planned.name == generations.terms.children.name(f"{CREDENTIAL}{generations.previous}"):
         log = f"deleted superseded credential generation {generations.previous} (id {generations.status.previous_id})"
-        return replace(writes, log=log)
-    return replace(writes, log="removing a stray credential generation", context="deleting stray credential generation")
+        return replace(planned, log=log)
+    log = "removing a stray credential generation"
+    return replace(planned, log=log, context="deleting stray credential generation")
 
 
 def _fields(generations: Generations) -> dict[str, object]:

@@ -1,10 +1,13 @@
-"""What the kinds that deliver a Keystone login share."""
+"""The layout and the messages that are shared by the kinds that deliver a Keystone login."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from workflows.api.controlplane import ControlPlane
-from workflows.delivery.backup import DELIVERY_READY, Layout
+from workflows.delivery.backup import DELIVERY_READY, DELIVERY_REFUSED, Layout
 from workflows.logins.clouds import DOCUMENT
+from workflows.logins.formats import describe_unreadable
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
@@ -12,6 +15,7 @@ NOT_PUBLISHED = "KeystoneNotPublished"
 
 
 def not_published(plane_key: str, location: str) -> str:
+    """Returns the message for a Keystone that the cluster `location` cannot reach."""
     return (
         f"The Keystone of ControlPlane {plane_key} has no address that {location} reaches: set the plane's"
         " spec.services.keystone.publicEndpoint or spec.services.keystone.gateway.hostname."
@@ -19,7 +23,7 @@ def not_published(plane_key: str, location: str) -> str:
 
 
 def layout(keys: tuple[str, ...], leaf: str, waiting: str) -> Layout:
-    """The delivery of a login with a `clouds.yaml`. `leaf` is the last segment of its path in OpenBao."""
+    """Describes the delivery of a login with a `clouds.yaml`. `leaf` is the last segment of its path in OpenBao."""
     path = "openstack/keystone/{namespace}/{order}/service-accounts/" + leaf
     return Layout(keys=keys, digest_key=DOCUMENT, path=path, waiting=waiting)
 
@@ -31,8 +35,15 @@ def unpublished(plane: ControlPlane, order: OrderRef) -> Verdict | None:
     return not_ready(DELIVERY_READY, NOT_PUBLISHED, not_published(plane.key, order.location), REFRESH_SECONDS)
 
 
+def unreadable(values: Mapping[str, str]) -> Verdict | None:
+    """Returns the False condition for a Secret with a key that its clients would misread. None if it has none."""
+    if message := describe_unreadable(values):
+        return not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS)
+    return None
+
+
 def no_authority(plane: ControlPlane) -> str:
-    """The message for a missing CA bundle of Keystone."""
+    """Returns the message for a missing Secret with Keystone's CA certificate."""
     field, ref = plane.keystone_bundle
     secret = f"Secret {plane.namespace}/{ref.name}"
     return f"{secret} is missing or has no {ref.key or 'ca.crt'}; {field} of ControlPlane {plane.key} names it."

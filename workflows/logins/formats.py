@@ -1,4 +1,4 @@
-"""A Keystone login in the formats that `spec.secret.formats` names. Only activities call these functions."""
+"""Renders a Keystone login in the formats that `spec.secret.formats` names. Only activities call these functions."""
 
 from __future__ import annotations
 
@@ -26,14 +26,28 @@ _CONF_ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n", "\t": r"\t"
 
 
 def additional(cloud: Cloud, login: Mapping[str, str], block: LoginSecretSpec | None, authority: str) -> dict[str, str]:
-    """The keys that are delivered beside the login's own: the CA certificate, if any, and those of the formats."""
+    """Returns the values that a Secret gets besides the login: the CA certificate `authority`, and the formats."""
     keys = {CACERT: authority} if authority else {}
     formats = block.formats if block else ()
     if ENV in formats:
         keys |= _environment(cloud, login)
     if CLOUD_CONF in formats:
-        keys[CONF] = _cloud_conf(cloud, login, (cloud.ca_file or _CONF_CA_FILE) if authority else "")
+        ca_file = cloud.ca_file or _CONF_CA_FILE
+        keys[CONF] = _cloud_conf(cloud, login, ca_file if authority else "")
     return keys
+
+
+def describe_unreadable(values: Mapping[str, str]) -> str:
+    """Says why clients would misread the `cloud.conf` among these values of a Secret. Empty if they would not."""
+    # gcfg has no escape for a carriage return. It refuses the file for `\r`, and silently drops the bare character.
+    lines = values.get(CONF, "").split("\n")
+    options = [line.partition(" = ")[0] for line in lines if "\r" in line]
+    if not options:
+        return ""
+    return (
+        f"The key {CONF} does not work, because its format cannot express the carriage return in {', '.join(options)}."
+        f" Use a name without that character, or take {CLOUD_CONF} out of spec.secret.formats."
+    )
 
 
 def is_additional_key(key: str) -> bool:
@@ -46,7 +60,7 @@ def is_format_key(key: str) -> bool:
 
 
 def _environment(cloud: Cloud, login: Mapping[str, str]) -> dict[str, str]:
-    """The values are not quoted, because `envFrom` passes them on as they are."""
+    """Returns the `OS_*` variables. The values are not quoted, because `envFrom` passes them on as they are."""
     settings = {
         **{key: value for key, value in login.items() if key != DOCUMENT},
         "auth_type": "v3applicationcredential" if CREDENTIAL_ID in login else "password",
@@ -58,7 +72,7 @@ def _environment(cloud: Cloud, login: Mapping[str, str]) -> dict[str, str]:
 
 
 def _cloud_conf(cloud: Cloud, login: Mapping[str, str], ca_file: str) -> str:
-    """The section Global in the syntax of gcfg, where `#` and `;` begin a comment outside double quotes."""
+    """Renders the section Global in the syntax of gcfg, where `#` and `;` begin a comment outside double quotes."""
     options = {option: login.get(key, "") for key, option in _CONF_OPTIONS.items()}
     options |= {"os-endpoint-type": cloud.interface, "ca-file": ca_file}
     lines = [f'{option} = "{value.translate(_CONF_ESCAPES)}"' for option, value in options.items() if value]

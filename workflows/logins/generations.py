@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from datetime import datetime
+from enum import Enum
 from typing import Any
 
 from workflows.api.child import Child
@@ -32,22 +33,44 @@ ROLES = "c5c3.io/credential-roles"
 """Annotation of a credential: `Series.roles` at its creation, or when an upgraded order first saw it."""
 
 LEFTOVERS = "c5c3.io/leftovers"
-"""Annotation of a generation's Secret: Keystone may have credentials that no child manages. It lists the known ones."""
+"""Annotation of a generation's Secret, which warns that Keystone may have credentials that no child manages.
+
+Its value lists the names of those that are known, and may be empty.
+"""
 
 _UID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
 
 
+class Origin(Enum):
+    """Whether a generation's child has come out of a backup, and what K-ORC has made of it then.
+
+    ============  ==================================================  ==========================================
+    origin        K-ORC                                               the generation
+    ============  ==================================================  ==========================================
+    THIS_ORDER    has made it for this order                          is rotated as usual
+    UNCHECKED     has not looked for it in Keystone yet               stays, and its successor waits for K-ORC
+    RESTORED      has found it in Keystone, or has stopped looking    is replaced at once, with a grace period
+    RECREATED     has missed it, and made it again with a new id      is replaced and deleted at once
+    ============  ==================================================  ==========================================
+    """
+
+    THIS_ORDER = "it has not come out of a backup"
+    UNCHECKED = "clients may be using it"
+    RESTORED = "it may have been revoked since the backup"
+    RECREATED = "it had been revoked, and its old secret works again"
+
+
 @dataclass(frozen=True, kw_only=True)
 class Series(Terms):
-    """The application credentials that an order declares.
+    """Describes the application credentials that an order is to have.
 
-    title      the order in a credential's description
-    holder     user and project in messages
-    user_ref   the K-ORC User
-    scope      the user's id, the project's id, and any roles; a credential for others is replaced
-    roles      the ids of the bound roles; a credential that lacks one is due
-    binding    another role is about to be bound
-    barred     the refusal while no new credential may be made
+    title             names the order in a credential's description in Keystone
+    holder            names user and project in messages
+    user_ref          the name of the K-ORC User
+    scope             the user's id, the project's id, and any role names. A change replaces the credential at once
+    roles             the ids of the user's roles on the project. A credential that lacks one is rotated
+    role_is_pending   another role is about to be bound, and a rotation for a new role waits for it
+    creation_blocker  the False condition while no new credential may be made
     """
 
     title: str
@@ -55,8 +78,8 @@ class Series(Terms):
     user_ref: str
     scope: tuple[str, ...]
     roles: frozenset[str] = frozenset()
-    binding: bool = False
-    barred: Verdict | None = None
+    role_is_pending: bool = False
+    creation_blocker: Verdict | None = None
 
     @property
     def scope_digest(self) -> str:
@@ -67,28 +90,35 @@ class Series(Terms):
         return ",".join(sorted(self.roles))
 
     def secret(self, number: int, leftovers: str | None = None) -> dict[str, Any]:
-        return self.children.child(SECRET, f"{VALUE}{number}", None if leftovers is None else {LEFTOVERS: leftovers})
+        """Builds the manifest of a generation's Secret, without its data. `leftovers` is the value of `LEFTOVERS`."""
+        annotations = None if leftovers is None else {LEFTOVERS: leftovers}
+        return self.children.child(SECRET, f"{VALUE}{number}", annotations)
 
     def credential(self, number: int, seen: Seen) -> dict[str, Any]:
-        """The description identifies Secret and order, so K-ORC never adopts a credential with another secret."""
-        due, secret = self.schedule.after(whole_seconds(seen.now)), seen.of(self.secret(number))
+        """Builds the manifest of a generation's K-ORC ApplicationCredential."""
+        secret = seen.of(self.secret(number))
         secret_uid = secret.metadata.uid[-12:] if secret else ""
         resource = {
+            # With both uids in the description, K-ORC never adopts a credential that has another secret.
             "description": f"{self.title} generation {number} {secret_uid} {seen.uid}",
             "userRef": self.user_ref,
             "unrestricted": False,
             "secretRef": self.children.name(f"{VALUE}{number}"),
-            **({"expiresAt": rfc3339(due + self.schedule.grace_period)} if due else {}),
         }
-        annotations = {SCOPE: self.scope_digest, **({ROLES: self.role_list} if self.roles else {})}
+        if next_rotation := self.schedule.after(whole_seconds(seen.now)):
+            resource["expiresAt"] = rfc3339(next_rotation + self.schedule.grace_period)
+        annotations = {SCOPE: self.scope_digest}
+        if self.roles:
+            annotations[ROLES] = self.role_list
         body = managed(self.children, KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{number}", resource, annotations)
+        # Keystone lets only the user make its credentials, so K-ORC logs in as the user.
         body["spec"]["cloudCredentialsRef"]["secretName"] = self.children.name(LOGIN)
         return body
 
 
 @dataclass(frozen=True)
 class Generations(Overlap):
-    """The generations of a series, as K-ORC reports them."""
+    """Answers the questions of `Overlap` for application credentials, from what K-ORC reports."""
 
     kind = KORC_APPLICATION_CREDENTIAL
     id_key = CREDENTIAL_ID
@@ -106,10 +136,9 @@ class Generations(Overlap):
         return failed(self.credentials[number])
 
     def ended(self, number: int) -> str:
-        child = self.credentials.get(number)
-        if child is None or child.deleting or korc.vanished(child) or failed(child):
+        if self._is_gone(number):
             return "is gone from Keystone"
-        if self.resurrected(number):
+        if self.origin(number) is Origin.RECREATED:
             return "was gone from Keystone before it came out of a backup"
         return super().ended(number)
 
@@ -117,19 +146,24 @@ class Generations(Overlap):
     def defect(self) -> str:
         if ended := self.ended(self.live):
             return ended
-        if self.restored(self.live):
+        if self._is_from_backup(self.live):
             return "has come out of a backup, and may have been revoked since"
-        if self.terms.roles and self.terms.roles.isdisjoint(self._roles):
+        if self.terms.roles and self.terms.roles.isdisjoint(self._live_roles):
             return "has none of the roles that are bound now"
         scope = self.credentials[self.live].metadata.annotations.get(SCOPE)
-        return "" if scope in (None, self.terms.scope_digest) else "was made for another user, project or set of roles"
+        if scope is not None and scope != self.terms.scope_digest:  # CobaltCore's credentials record no scope
+            return "was made for another user, project or set of roles"
+        return ""
 
     @property
     def highest_restored(self) -> int:
-        return max((number for number in self.credentials if self.taken(number) or self.restored(number)), default=0)
+        """A name that is taken in Keystone counts too, because a generation that followed the backup has it."""
+        numbers = [number for number in self.credentials if self._is_name_taken(number) or self._is_from_backup(number)]
+        return max(numbers, default=0)
 
     @property
     def declared(self) -> int:
+        """Returns the generation in the spec, or a higher one that `rotate` has recorded on the login's Secret."""
         return max(self.terms.declared, requested(self.terms.children.own(SECRET, LOGIN, self.seen)))
 
     @property
@@ -138,89 +172,117 @@ class Generations(Overlap):
 
     @property
     def due(self) -> bool:
-        lacks_role = not self.terms.binding and not self.terms.roles <= self._roles
-        return lacks_role or super().due
+        """A rotation is also due if the user has got a role that the live credential lacks."""
+        has_new_role = bool(self.terms.roles - self._live_roles)
+        if has_new_role and not self.terms.role_is_pending:
+            return True
+        return super().due
 
     @property
     def wanted(self) -> int:
-        """Without a live generation, a Secret that records leftovers shows how far the numbers were skipped."""
-        wanted = super().wanted
         if self.live:
-            return wanted
+            return super().wanted
+        # Without a status, the Secrets that record leftovers show which numbers were skipped already.
         secrets = self.terms.children.generations(SECRET, VALUE, self.seen)
-        return max([wanted, *(number for number in secrets if self.leftovers_of(number) is not None)])
+        after_skipping = [number for number in secrets if self.leftovers_of(number) is not None]
+        return max([super().wanted, *after_skipping])
 
     @property
     def wanted_since(self) -> datetime | None:
-        """When the work on the next generation began. Its Secret is made first."""
-        secret = self.seen.of(self.terms.secret(self.wanted)) if self.wanted != self.live else None
+        """Returns the time at which the running rotation began, or None if there is none."""
+        wanted = self.wanted
+        if wanted == self.live:
+            return None
+        secret = self.seen.of(self.terms.secret(wanted))  # a rotation's first write
         return secret.metadata.creation_timestamp if secret else None
 
     def kept(self, wanted: int) -> set[int]:
-        kept = super().kept(wanted) - {number for number in self.credentials if self.resurrected(number)}
-        for number in self.credentials if wanted > self.live else ():
-            # A taken number must not be wanted again before a higher one is live.
-            if self.undecided(number) or (number > self.live and self.taken(number)):
-                kept.add(number)
+        kept = super().kept(wanted) - set(self.with_origin(Origin.RECREATED))
+        if wanted > self.live:
+            kept.update(self.with_origin(Origin.UNCHECKED))
+            # Without its child, a number whose name is taken would be wanted again before a higher one is live.
+            kept.update(number for number in self.credentials if number > self.live and self._is_name_taken(number))
         return kept
 
     def is_unusable(self, number: int) -> bool:
-        return super().is_unusable(number) or (number in self.credentials and korc.vanished(self.credentials[number]))
+        """A credential that was deleted in Keystone is unusable too."""
+        if number in self.credentials and korc.vanished(self.credentials[number]):
+            return True
+        return super().is_unusable(number)
 
     def deserves_grace(self, number: int) -> bool:
-        return super().deserves_grace(number) and not self.resurrected(number)
+        return super().deserves_grace(number) and self.origin(number) is not Origin.RECREATED
 
     def reported(self) -> CredentialStatus:
-        """K-ORC may have recreated the live credential, with the same secret and another id."""
         status = super().reported()
-        if self.live in self.credentials and not self.restored(self.live) and self.id_of(self.live):
-            return status.model_copy(update={"id": self.id_of(self.live)})
-        return status
+        if self.live not in self.credentials or self._is_from_backup(self.live):
+            return status  # `origin` needs the id that was delivered
+        # K-ORC may have made the live credential again, with the same secret and another id.
+        return status.model_copy(update={"id": self.id_of(self.live) or status.id})
 
     @property
     def leftovers(self) -> str | None:
-        """The value of `LEFTOVERS` for the next generation. None if there is no sign of any."""
-        numbers = [number for number in self.credentials if self.taken(number)]
-        if self.live > self.revoked and self.live not in self.credentials:  # else a lockout has deleted the child
+        """Lists the credentials in Keystone that no child manages, for the annotation `LEFTOVERS`.
+
+        It returns None if there is no sign of any, and an empty text after a restore that may have left unknown ones.
+        """
+        numbers = [number for number in self.credentials if self._is_name_taken(number)]
+        # The live generation has lost its child. A lockout deletes that too, but revokes the credential with it.
+        if self.live not in self.credentials and self.live > self.revoked:
             numbers.append(self.live)
-        if not numbers and not any(map(self.restored, self.credentials)):
+        if not numbers and not any(map(self._is_from_backup, self.credentials)):
             return None
         return ", ".join(self.terms.children.name(f"{CREDENTIAL}{number}") for number in sorted(numbers))
 
     def leftovers_of(self, number: int) -> str | None:
+        """Returns the annotation `LEFTOVERS` of this generation's Secret, or None if it has none."""
         secret = self.terms.children.own(SECRET, f"{VALUE}{number}", self.seen)
         return secret.metadata.annotations.get(LEFTOVERS) if secret else None
 
-    def taken(self, number: int) -> bool:
-        """True if Keystone has the generation's name already. A new order reports that instead of skipping it."""
-        has_past = bool(self.live) or self.leftovers_of(number) is not None
-        return has_past and korc.conflicts(self.credentials[number])
+    def with_origin(self, origin: Origin) -> list[int]:
+        return [number for number in self.credentials if self.origin(number) is origin]
 
-    def restored(self, number: int) -> bool:
-        """True if the child was made for an order with another uid. CobaltCore does not record the uid."""
-        child = self.credentials.get(number)
-        made_for = _UID.search((child.spec.get("resource") or {}).get("description", "")) if child else None
-        return made_for is not None and made_for[0] != self.seen.uid
+    def origin(self, number: int) -> Origin:
+        if not self._is_from_backup(number):
+            return Origin.THIS_ORDER
+        if id_ := self.id_of(number):
+            was_delivered = id_ in (self.status.id, self.status.previous_id) or self.is_delivered(number)
+            return Origin.RESTORED if was_delivered else Origin.RECREATED
 
-    def resurrected(self, number: int) -> bool:
-        """True if a restored child has an id that was never delivered, because K-ORC has made its credential again."""
-        id_ = self.id_of(number) if self.restored(number) else ""
-        return bool(id_) and id_ not in (self.status.id, self.status.previous_id) and not self.is_delivered(number)
-
-    def undecided(self, number: int) -> bool:
-        """True until K-ORC has looked for the credential of a restored child. Clients may be using it."""
         child = self.credentials[number]
-        reported = child.status.id or korc.idle(child) or korc.http_status(korc.words(child))
-        return self.restored(number) and self.has_secret(number) and not (reported or self.ended(number))
+        korc_has_looked = korc.idle(child) or bool(korc.http_status(korc.words(child)))
+        may_work = self.has_secret(number) and not self._is_gone(number) and not self.expired(number)
+        return Origin.UNCHECKED if may_work and not korc_has_looked else Origin.RESTORED
+
+    def _is_from_backup(self, number: int) -> bool:
+        """True if the child was made for an order with another uid, because a restore gives the order a new one."""
+        child = self.credentials.get(number)
+        if child is None:
+            return False
+        resource = child.spec.get("resource") or {}
+        made_for = _UID.search(resource.get("description", ""))
+        return made_for is not None and made_for[0] != self.seen.uid  # CobaltCore records no uid
+
+    def _is_gone(self, number: int) -> bool:
+        child = self.credentials.get(number)
+        return child is None or child.deleting or korc.vanished(child) or failed(child)
+
+    def _is_name_taken(self, number: int) -> bool:
+        """True if Keystone has refused the generation because an earlier credential of this order has its name."""
+        is_new_order = not self.live and self.leftovers_of(number) is None
+        if is_new_order:
+            return False  # the other credential is a foreign one, so the order reports the conflict
+        return korc.conflicts(self.credentials[number])
 
     @property
-    def _roles(self) -> frozenset[str]:
-        """The roles that the live credential was made with."""
+    def _live_roles(self) -> frozenset[str]:
+        """Returns the ids of the roles that the live credential was made with."""
         child = self.credentials.get(self.live)
-        recorded = child.metadata.annotations.get(ROLES) if child else None
-        return self.terms.roles if recorded is None else frozenset(recorded.split(","))
+        if child is None or ROLES not in child.metadata.annotations:
+            return self.terms.roles  # see `legacy.record_roles`
+        return frozenset(child.metadata.annotations[ROLES].split(","))
 
 
 def failed(credential: Child) -> bool:
-    """True if Keystone has refused the credential, so that only a higher generation helps."""
+    """True if Keystone has refused the credential for good, so that only a higher generation can work."""
     return not korc.temporary(credential) and not korc.vanished(credential)

@@ -19,7 +19,7 @@ from enum import Enum
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, writes_of
+from workflows.children.state import ChildState, Phase
 from workflows.keystone import answers, korc
 from workflows.keystone.child import unlatch
 from workflows.keystone.revocation import LOGIN
@@ -36,24 +36,24 @@ CAUSE = "c5c3.io/refused-for"
 
 _PASSWORD = "password"  # noqa: S105
 
-TURN = timedelta(minutes=1)
-"""How long a credential leaves the first turn to a password rotation that is due and has not begun."""
+_PATIENCE = timedelta(minutes=1)
+"""How long a new credential waits for a password rotation that is due but has not begun."""
 
 
-class Password(Enum):
-    """The state of the user's password."""
+class PasswordState(Enum):
+    """How near the user's password is to being replaced."""
 
     CURRENT = "no rotation is due"
     DUE = "a rotation can begin at any moment"
-    CHANGING = "K-ORC may have sent the next one"
+    CHANGING = "K-ORC may have sent the next password to Keystone"
 
 
 @dataclass(frozen=True, kw_only=True)
 class Login:
-    """A user's login on a project.
+    """The user's password login on a project, which K-ORC is to use.
 
-    content  the fingerprints of the Secret's values
-    grants   changes whenever a role of the user is bound
+    content  the fingerprints of the values that the Secret is to have
+    grants   a text that changes whenever a role of the user is bound
     """
 
     children: Manifests
@@ -61,115 +61,144 @@ class Login:
     user_id: str
     project_id: str
     grants: str = ""
-    password: Password = Password.CURRENT
+    password: PasswordState = PasswordState.CURRENT
 
     @property
     def secret(self) -> Body:
         return self.children.child(SECRET, LOGIN)
 
     def digest(self, document: str) -> str:
-        """Identifies an attempt with the document of this fingerprint."""
+        """Hashes the fingerprint of a `clouds.yaml` with the user's roles. A refusal holds until either changes."""
         return fingerprint(f"{document}/{self.grants}".encode())[:16]
 
 
 def decide_login(
     login: Login, seen: Seen, *, needed_since: datetime | None = None, revoking: bool = False
 ) -> ChildState:
-    """READY if K-ORC may use the Secret. It is kept current even while it is being deleted.
+    """Writes or empties the Secret. The state is ready if K-ORC may use it, even while the Secret is being deleted.
 
-    needed_since  when the next credential began to wait for it
+    needed_since  when a new credential or a revocation began to wait for the login
     revoking      a credential is about to be deleted
     """
     live = seen.of(login.secret)
     if live is not None and not login.children.marks.own(live.metadata):
         return ChildState(phase=Phase.REFUSED, message=refusal(SECRET, live.metadata.namespace, live.metadata.name))
-    held, users = live.data.get(DOCUMENT, "") if live else "", _in_use_by(login.children, seen)
-    if held and any(korc.login_refused(child) for child in users):
-        record = {"metadata": {"annotations": {REFUSED: login.digest(held), CAUSE: None}}}
-        return _refused(login, "", _emptied(login.secret, record, log="Keystone has refused the user's login"))
-    if (
-        live is not None
-        and not held
-        and live.metadata.annotations.get(REFUSED) == login.digest(login.content[DOCUMENT])
-    ):
+    offered = live.data.get(DOCUMENT, "") if live else ""  # the fingerprint of the document that K-ORC can read now
+    wanted = login.content[DOCUMENT]
+    senders = _senders(login.children, seen)
+
+    if offered and any(korc.login_refused(child) for child in senders):
+        return _refused(login, "", _record_refusal(login, offered))
+    if live is not None and not offered and live.metadata.annotations.get(REFUSED) == login.digest(wanted):
         return _after_refusal(login, live, seen)
-    has_waited = needed_since is not None and seen.now - needed_since >= TURN
-    if login.password is Password.CHANGING or (login.password is Password.DUE and not has_waited):
-        writes = (_emptied(login.secret),) if held and (users or revoking) else ()
+
+    if _waits_for_password(login, needed_since, seen.now):
+        may_be_sent = bool(senders) or revoking
+        writes = (_emptied(login.secret),) if offered and may_be_sent else ()
         return ChildState(phase=Phase.WAITING, message="The user's password is replaced first.", writes=writes)
-    if users and held != login.content[DOCUMENT]:
-        return _after_former_login(login, users, seen, held=bool(held))
-    return _written(login, live)
+    if senders and offered != wanted:
+        return _end_former_login(login, senders, seen, is_offered=bool(offered))
+    return _decide_content(login, live)
 
 
 def withdraw(children: Manifests, seen: Seen, *, revoking: bool = False) -> tuple[Write, ...]:
-    """Takes the login from K-ORC, if it is at work with it or is about to delete a credential."""
+    """Removes `clouds.yaml` from the Secret if K-ORC is using it, or is about to for a revocation (`revoking`)."""
     live = children.own(SECRET, LOGIN, seen)
-    in_use = live is not None and DOCUMENT in live.data and (revoking or _in_use_by(children, seen))
-    return (_emptied(children.child(SECRET, LOGIN)),) if in_use else ()
+    if live is None or DOCUMENT not in live.data:
+        return ()
+    if revoking or _senders(children, seen):
+        return (_emptied(children.child(SECRET, LOGIN)),)
+    return ()
 
 
 def is_refused(secret: Child | None) -> bool:
+    """True if Keystone has refused the login, and the Secret has not got another since."""
     return secret is not None and REFUSED in secret.metadata.annotations and DOCUMENT not in secret.data
 
 
 def is_probed(secret: Child | None) -> bool:
-    """True while the imports of user and project are needed."""
+    """True while a refusal may be due to a disabled user or project. Two imports of them are kept meanwhile."""
     return secret is not None and is_refused(secret) and secret.metadata.annotations.get(CAUSE) != _PASSWORD
 
 
-def _in_use_by(children: Manifests, seen: Seen) -> list[Child]:
-    """The children that may be sending the login, or report its refusal."""
-    name, found = children.name(LOGIN), []
+def _senders(children: Manifests, seen: Seen) -> list[Child]:
+    """Returns the children for which K-ORC may be sending the login to Keystone, or reports that it was refused."""
+    secret_name = children.name(LOGIN)
+    senders = []
     for child in seen.children.values():
-        if (child.spec.get("cloudCredentialsRef") or {}).get("secretName") != name:
+        credentials_ref = child.spec.get("cloudCredentialsRef") or {}
+        if credentials_ref.get("secretName") != secret_name:
             continue
-        misses_it = name in korc.words(child)
-        if korc.login_refused(child) or not (korc.idle(child) or misses_it):
-            found.append(child)
-    return found
+        misses_document = secret_name in korc.words(child)  # K-ORC names the Secret only if it cannot read a login
+        is_at_work = not korc.idle(child) and not misses_document
+        if is_at_work or korc.login_refused(child):
+            senders.append(child)
+    return senders
 
 
-def _after_former_login(login: Login, users: Sequence[Child], seen: Seen, *, held: bool) -> ChildState:
+def _waits_for_password(login: Login, needed_since: datetime | None, now: datetime) -> bool:
+    """True if the password could end while K-ORC logs in with it."""
+    if login.password is PasswordState.DUE:
+        # That rotation may itself wait for days, and must not hold the credentials up as long.
+        return needed_since is None or now - needed_since < _PATIENCE
+    return login.password is PasswordState.CHANGING
+
+
+def _end_former_login(login: Login, senders: Sequence[Child], seen: Seen, *, is_offered: bool) -> ChildState:
     """Waits until K-ORC misses the former document. Otherwise its refusal could be taken for that of the new one."""
-    writes = [_emptied(login.secret)] if held else [unlatch(child, seen.now) for child in users if korc.idle(child)]
-    return ChildState(
-        phase=Phase.WAITING, message="K-ORC has yet to give up the user's former login.", writes=tuple(writes)
-    )
+    if is_offered:
+        writes: tuple[Write, ...] = (_emptied(login.secret),)
+    else:  # a child at which K-ORC has stopped keeps its old error until K-ORC tries again
+        writes = tuple(unlatch(child, seen.now) for child in senders if korc.idle(child))
+    return ChildState(phase=Phase.WAITING, message="K-ORC has yet to give up the user's former login.", writes=writes)
 
 
-def _written(login: Login, live: Child | None) -> ChildState:
+def _decide_content(login: Login, live: Child | None) -> ChildState:
     if live is None or not includes(live.data, login.content):
-        writes = write(Act.APPLY, login.secret)
-    elif CACERT in live.data and CACERT not in login.content:
-        writes = patch(login.secret, {"data": {CACERT: None}})
+        update = write(Act.APPLY, login.secret)
+    elif CACERT in live.data and CACERT not in login.content:  # the plane no longer has a CA of its own
+        update = patch(login.secret, {"data": {CACERT: None}})
     else:
         return ChildState(phase=Phase.READY)
-    return ChildState(phase=Phase.WAITING, message=f"{mention(login.secret)} has yet to be written.", writes=(writes,))
+    return ChildState(phase=Phase.WAITING, message=f"{mention(login.secret)} has yet to be written.", writes=(update,))
+
+
+def _record_refusal(login: Login, document: str) -> Write:
+    """Removes the refused document from the Secret, and records it there, in one write."""
+    annotations = {REFUSED: login.digest(document), CAUSE: None}
+    change = {"data": {DOCUMENT: None}, "metadata": {"annotations": annotations}}
+    return patch(login.secret, change, log="Keystone has refused the user's login")
 
 
 def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
     """Finds out whether the user or the project is disabled, and lifts the refusal once that has ended."""
-    cause = live.metadata.annotations.get(CAUSE, "")
-    if cause == _PASSWORD:
+    recorded_cause = live.metadata.annotations.get(CAUSE, "")
+    if recorded_cause == _PASSWORD:
+        return _refused(login, recorded_cause)
+    user = _imported(login, KORC_USER, login.user_id, seen)
+    project = _imported(login, KORC_PROJECT, login.project_id, seen)
+    if not (user.ready and project.ready):
+        return _refused(login, recorded_cause, *user.writes, *project.writes)
+
+    if _is_disabled(user.child):
+        cause = "user"
+    elif _is_disabled(project.child):
+        cause = "project"
+    elif recorded_cause:  # one of them was disabled, and is enabled again
+        lift = patch(login.secret, {"metadata": {"annotations": {REFUSED: None, CAUSE: None}}})
+        return _refused(login, recorded_cause, lift)
+    else:
+        cause = _PASSWORD
+
+    if cause == recorded_cause:
         return _refused(login, cause)
-    imports = {
-        "user": _imported(login, KORC_USER, login.user_id, seen),
-        "project": _imported(login, KORC_PROJECT, login.project_id, seen),
-    }
-    if not all(state.ready for state in imports.values()):
-        return _refused(login, cause, *writes_of(list(imports.values())))
-    disabled = next((noun for noun, state in imports.items() if _is_disabled(state.child)), "")
-    if cause and not disabled:
-        lifted = {"metadata": {"annotations": {REFUSED: None, CAUSE: None}}}
-        return _refused(login, cause, patch(login.secret, lifted))
-    found = disabled or _PASSWORD
-    return _refused(login, found, *([] if found == cause else [annotate(login.secret, CAUSE, found)]))
+    return _refused(login, cause, annotate(login.secret, CAUSE, cause))
 
 
 def _imported(login: Login, kind: Kind, id_: str, seen: Seen) -> ChildState:
+    """Imports the user or the project by its id. Once the state is ready, its child shows whether that is enabled."""
     children = login.children
-    if len(id_) > answers.LONGEST_ID:
+    if len(id_) > answers.LONGEST_ID:  # K-ORC cannot import it, so it counts as enabled
         return ChildState(phase=Phase.READY)
     body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{answers.PROBE}")
     probe = answers.importing(body, children.plane.cred_ref, {"id": id_})
@@ -184,6 +213,7 @@ def _is_disabled(probe: Child | None) -> bool:
 
 
 def _refused(login: Login, cause: str, *writes: Write) -> ChildState:
+    """Returns the failed state. `cause` is a value of the annotation `CAUSE`, or empty while that is unknown."""
     message = f"Keystone has refused the login of user {login.user_id} on project {login.project_id} with 401"
     if cause in ("", _PASSWORD):
         message += (
@@ -196,5 +226,5 @@ def _refused(login: Login, cause: str, *writes: Write) -> ChildState:
     return ChildState(phase=Phase.FAILED, message=message, writes=writes)
 
 
-def _emptied(secret: Body, more: Body | None = None, log: str = "") -> Write:
-    return patch(secret, {"data": {DOCUMENT: None}, **(more or {})}, log=log)
+def _emptied(secret: Body) -> Write:
+    return patch(secret, {"data": {DOCUMENT: None}})

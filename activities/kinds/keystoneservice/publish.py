@@ -15,6 +15,7 @@ from workflows.api.rotation import CredentialStatus
 from workflows.delivery.overlap import VALUE
 from workflows.keystoneservice import delivery, kind, reasons, unserved
 from workflows.keystoneservice.publish import Content, decide_publish
+from workflows.logins.formats import describe_unreadable
 from workflows.logins.passwords import STEM
 from workflows.reconcile import unknown
 from workflows.reconcile.decision import Decision
@@ -84,4 +85,5 @@ def _content(ctx: ServiceContext, values: Values) -> Content:
         source=fingerprints(values),
         expires=ctx.status.password_expires_at,
         rotates=ctx.status.next_password_rotation,
+        fault=describe_unreadable(values),
     )

@@ -13,7 +13,7 @@ from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, RotationWorld, TenantWorld, UserWorld, VhostWorld
 from tests.support.flows.world import Dictated
 from tests.support.waiting import until
-from workflows.credentialrotation.targets import refusal
+from workflows.credentialrotation.targets import false_verdict
 from workflows.run.state import Rotated
 
 each_kind = pytest.mark.parametrize("made", [UserWorld, CredentialWorld, VhostWorld])
@@ -95,11 +95,11 @@ async def test_rotate_answers_with_the_generation_and_its_obstacle(serve: Serve,
 async def test_a_rotation_is_checked_while_it_waits_and_rests_afterwards(serve: Serve) -> None:
     world = RotationWorld("now")
     world.order(finalized=False)
-    world.faults = {0: refusal("WaitingForRotation", "It waits.")}
+    world.faults = {0: false_verdict("WaitingForRotation", "It waits.")}
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.settled()
-        world.faults = {0: refusal("AmbiguousControlPlane", "It is final.", final=True)}
+        world.faults = {0: false_verdict("AmbiguousControlPlane", "It is final.", final=True)}
         await flow.pass_time(seconds=11)
         await until(lambda: world.reasons == ("AmbiguousControlPlane",))
         await flow.idle(2)

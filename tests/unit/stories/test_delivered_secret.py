@@ -120,3 +120,15 @@ async def test_a_user_who_loses_the_role_is_not_ready_and_still_gets_the_next_pa
     assert (await reported(story, user))[0] == "NoRoleOnProject"
     row = story.keystone.rows[story.keystone.id_of("User", "one-user")]
     assert (await story.auth(user))["password"] == row.secret
+
+
+@plane_test
+async def test_a_user_is_not_ready_while_cloud_conf_cannot_express_its_name(story):
+    await story.begins()
+    ref = story.part("one", "user")
+    await story.order(ref, userName="ana\rlyst", secret={"formats": ["CloudConf"]})
+    await story.turns(16)
+    conditions = {each["type"]: each for each in (await story.world.live(ref))["status"]["conditions"]}
+    assert conditions["DeliveryReady"]["reason"] == "DeliveryRefused"
+    assert "carriage return in username" in conditions["DeliveryReady"]["message"]
+    assert cloud_of(await story.delivered_to("user"))["auth"]["username"] == "ana\rlyst"

@@ -4,11 +4,11 @@ import pytest
 
 from workflows.api.orders.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
 from workflows.credentialrotation.decide import decide
-from workflows.credentialrotation.targets import Target, refusal
+from workflows.credentialrotation.targets import Target, false_verdict
 
 TARGETS = {
-    "missing": Target(title="It", current="", works=False, missing=refusal("Missing", "")),
-    "barred": Target(title="It", current="1", works=True, barred=refusal("Barred", "")),
+    "missing": Target(title="It", current="", works=False, missing=false_verdict("Missing", "")),
+    "blocker": Target(title="It", current="1", works=True, blocker=false_verdict("Barred", "")),
     "old": Target(title="It", current="1", works=True),
     "begun": Target(title="It", current="2", works=False),
     "new": Target(title="It", current="2", works=True),

@@ -32,7 +32,9 @@ class Story:
     """One order with a clock, K-ORC and a delivery. Each write is checked against the invariants."""
 
     def __init__(self) -> None:
-        self.series = replace(decide.series(inputs(CREDENTIAL), children(CREDENTIAL), membership(), ()), barred=None)
+        self.series = replace(
+            decide.series(inputs(CREDENTIAL), children(CREDENTIAL), membership(), ()), creation_blocker=None
+        )
         self.login = Login(children=self.series.children, content=LOGIN, user_id="user", project_id="project")
         self.live, self.status, self.now, self._ids = Live(), CredentialStatus(), NOW, count()
         self.blocked = self.failing = False

@@ -189,6 +189,7 @@ def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
     assert decision.writes[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
     live.put(delivery.external_secret(live.reg, TWO, "1-b", ("password", "clouds.yaml", "cacert")), READY)
     waits(decided(live, private))
+    assert "holds the current login, but is out of date in cacert" in decided(live, private).verdict.message
     data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
     live.put({"kind": SECRET, "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
     says(decided(live, private), "AccountProvisioned")
