@@ -117,7 +117,7 @@ async def _admin_credential(ctx: StepContext) -> _Rotatable | Verdict:
 
 
 async def _request_admin_credential(ctx: StepContext, live: Child | None) -> None:
-    """Empties the annotation that makes CobaltCore replace the credential, unless it is empty already."""
+    """Makes CobaltCore replace the admin credential, by emptying its annotation with the hash of the password."""
     if live is None:
         return
     meta = live.metadata

@@ -156,41 +156,49 @@ class Overlap:
     @property
     def wanted(self) -> int:
         """Returns the generation to work towards: the live one, or its successor."""
-        if not self.live:
+        if not self.live:  # the first generation is made, or continued if its child exists already
             return max(self._next_unused, self._newest_child)
-        if self.terms.paused:
+        if self.terms.paused:  # a paused order neither begins nor finishes a rotation
             return self.live
-        if self._successor_is_under_way:
+        if self._successor_is_under_way:  # a rotation is finished before another begins
             return self._newest_child
         if self._must_be_replaced_now:
             return self._next_unused
-        if self.due and not self.previous:  # at most two generations are valid at a time
+        if self.due and not self.previous:  # at most two generations are valid, so a running grace period ends first
             return self._next_unused
         return self.live
 
     @property
     def _next_unused(self) -> int:
+        """Returns the lowest number that satisfies the spec, and that no earlier generation can have had."""
         return max(self.declared, self.live + 1, self.previous + 1, self.highest_restored + 1)
 
     @property
     def _newest_child(self) -> int:
+        """Returns the highest generation whose child exists and is not being deleted, or 0."""
         return max((number for number, child in self.credentials.items() if not child.deleting), default=0)
 
     @property
     def _successor_is_under_way(self) -> bool:
-        """True if a later generation exists. A failed one counts until the order declares a higher one."""
+        """True if the child of a generation after the live one exists, and that generation is still to become live."""
         newest = self._newest_child
-        if newest <= max(self.live, self.highest_restored):
+        if newest <= self.live:
             return False
+        if newest <= self.highest_restored:  # it comes from before a restore, and may have been revoked since
+            return False
+        # A failed successor stays, so that its error is reported, until a person asks for a higher generation.
         is_given_up = self.failed(newest) and self.declared > newest
         return not is_given_up
 
     @property
     def _must_be_replaced_now(self) -> bool:
-        """True if the successor cannot wait for the end of a grace period."""
-        if self.defect or self.highest_restored > self.live:
+        """True if the live generation needs a successor even while a grace period is running."""
+        if self.defect:  # clients cannot work with it
             return True
-        # The previous generation stays while it is delivered, so waiting for its end would never deliver another.
+        if self.highest_restored > self.live:
+            return True  # it had been replaced already before the restore, so it may have been revoked
+        # The live generation has lost its Secret before clients got it. The previous one stays as long as clients have
+        # no other, so waiting for its end would never deliver one.
         return self.delivered == self.previous and not self.has_secret(self.live)
 
     def kept(self, wanted: int) -> set[int]:

@@ -64,7 +64,10 @@ _BY_NAMES_ALONE = _Claimed(live=True, declared=())
 def former_identity(
     order: ServiceOrder, block: Catalog | Account | None, seen: Seen, claims: frozenset[str]
 ) -> FormerIdentity:
-    """Returns the block's children that were made for an earlier spec. `claims` are the Leases that the order holds."""
+    """Returns the block's children that were made for an earlier spec.
+
+    claims  the names of the claims (Leases) that the order holds
+    """
     if block is None:
         return FormerIdentity()
     claimed = _Claimed(
@@ -82,7 +85,7 @@ def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | Non
 
 
 def deciding_claims(order: ServiceOrder, block: Catalog | Account | None, seen: Seen) -> tuple[str, ...]:
-    """Returns the Leases for the names in the spec, and for the names that the block's children have now."""
+    """Returns the names of the claims for the block as the spec has it, and as its children have it now."""
     if block is None:
         return ()
     if isinstance(block, Catalog):
@@ -144,11 +147,15 @@ def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, se
 
 
 def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, seen: Seen) -> FormerIdentity:
-    """Returns the first of domain, project and user that has changed, with all children that depend on it."""
+    """Returns the account's children that were made for another domain, project or user than the spec has now.
+
+    A User refers to its Project, and both refer to their Domain. So each is removed with the one that it refers to.
+    """
     project = order.children.own(KORC_PROJECT, "project", seen)
     user = order.children.own(KORC_USER, "user", seen)
 
-    # A claim covers the domain too. So if the order has claimed a declared name, the domain has not changed.
+    # A claim names a user or project in one domain. So the domain can only have changed if the order has claimed a
+    # child's present name, and none of the names in the spec.
     if claimed.live and not claimed.declared:
         domain = _describe_former_domain(order, account, seen)
         if domain:
@@ -164,7 +171,10 @@ def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, se
 
 
 def _describe_former_domain(order: ServiceOrder, account: Account, seen: Seen) -> str:
-    """Names the domain of the existing user or project if the spec has another. Empty otherwise."""
+    """Names the domain that the existing user or project is in, if the spec has another. Empty otherwise.
+
+    They refer either to the plane's import of its admin domain, or to an import that the order has made for itself.
+    """
     plane = order.plane
     if not account.domain_name:  # the spec means the plane's admin domain
         uses_own_import = domain_in_use(order, seen) == order.children.name("domain")
@@ -172,9 +182,9 @@ def _describe_former_domain(order: ServiceOrder, account: Account, seen: Seen) -
 
     own_import = order.children.own(KORC_DOMAIN, "domain", seen)
     if own_import is not None and _is_former(own_import, manifests.domain_import(order, account), _BY_NAMES_ALONE):
-        return _describe(own_import)[0]
+        return _describe(own_import)[0]  # the spec has moved from one named domain to another
     if domain_in_use(order, seen) == plane.domain_handle and account.domain_name != plane.admin_domain:
-        return f"domain {plane.admin_domain!r}"
+        return f"domain {plane.admin_domain!r}"  # the spec has moved from the admin domain to another
     return ""
 
 
@@ -183,16 +193,19 @@ def _is_former(live: Child, wanted: Body, claimed: _Claimed) -> bool:
     if live.spec.get("managementPolicy", "managed") != wanted["spec"]["managementPolicy"]:
         return True  # `project.create` has changed
     if live.kind in claimed.declared:
-        return False
+        return False  # the order has claimed the name in the spec, so another name is an edit, which is corrected
     name = _name(live)
     wanted_key = keystone_name_key(resource_of(wanted["spec"])["name"])
     if keystone_name_key(name) == wanted_key:
-        return False
+        return False  # Keystone ignores case and accents
     if "import" in live.spec:
-        # Its result has to differ too, because the resource may have been renamed or the filter edited.
+        # Imports have no claims. One is a former one if it has also found a resource of another name. If it has found
+        # the wanted resource or nothing, its filter was only edited.
         name_in_keystone = str(live.status.resource.get("name") or "")
         return bool(live.status.id) and keystone_name_key(name_in_keystone) != wanted_key
-    return claimed.live or not name  # there is no claim for a child without a name
+    if not name:
+        return True  # it still has a placeholder or no name, and the order has not claimed the name in the spec for it
+    return claimed.live  # without that claim, the child was edited or comes from CobaltCore
 
 
 def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims: frozenset[str]) -> list[Kind]:
@@ -208,7 +221,7 @@ def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims:
 
 
 def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Seen) -> tuple[str, ...]:
-    """Returns the Leases for the names that the block's children have now."""
+    """Returns the names of the claims that would cover the block's service, or user and project, as they are now."""
     if isinstance(block, Account):
         domain = _live_domain(order, seen)
         children = _user_and_project(order, seen)
@@ -223,7 +236,7 @@ def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Seen) -> t
 
 
 def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:
-    """Returns the Lease that claims the service, and the one that earlier releases used for it."""
+    """Returns the name of the claim for this service, and the name that earlier releases gave that claim."""
     entry = manifests.entry(order, catalog)
     return entry.claim, entry.folded_claim
 

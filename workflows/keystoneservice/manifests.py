@@ -61,7 +61,7 @@ class ServiceOrder:
 
     @cached_property
     def children(self) -> Manifests:
-        """Names, builds and looks up the children in the plane's namespace."""
+        """Returns the helper that names, builds and looks up the order's children in the plane's namespace."""
         return Manifests(self.marks, self.plane, _owners(self, self.plane.namespace))
 
 

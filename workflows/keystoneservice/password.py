@@ -56,7 +56,7 @@ def wanted_password(
     sweeping  undeclared children are still being removed
     """
     user = order.children.own(KORC_USER, "user", seen)
-    if user is None:
+    if user is None:  # a new account
         return WantedPassword(generation=1, annotation="1")
 
     generation = passwords.generation_of(user)
@@ -68,24 +68,28 @@ def wanted_password(
         requested=is_requested(user),
         scheduled=rotation.is_due(order, account, status, user, seen.now),
     )
-    # The annotation stays as it is, because an emptied one is a request that has yet to be served.
+    # A person requests a rotation by emptying this annotation. It stays empty until the next generation is wanted.
     annotation = user.metadata.annotations.get(passwords.GENERATION, str(generation))
     current = WantedPassword(generation=generation, annotation=annotation, cause=cause)
     if cause is RotationCause.NONE:
         return current
 
-    if sweeping or blocking(decide_roles(order, account, seen)):  # the delivery's step would be skipped
-        return replace(current, delayed=True)
-    obstacle = _describe_immutable_secret(order, account, seen) if cause is RotationCause.SCHEDULED else ""
-    if obstacle:
-        return replace(current, delayed=True, obstacle=obstacle)
+    # The old password ends as soon as the User has the next. So each obstacle to a delivery delays the rotation.
+    delayed = replace(current, delayed=True)
+    if sweeping or blocking(decide_roles(order, account, seen)):
+        return delayed  # AccountReady is False meanwhile, and the workflow then skips the step that delivers
+    if cause is RotationCause.SCHEDULED:
+        # Only the schedule waits for a person to delete the Secret. A leaked or lost password must be replaced anyway.
+        obstacle = _describe_immutable_secret(order, account, seen)
+        if obstacle:
+            return replace(delayed, obstacle=obstacle)
     if unfinished := _decide_preflight(order, user, seen):
-        return replace(current, delayed=True, preflight=unfinished)
+        return replace(delayed, preflight=unfinished)  # OpenBao or External Secrets may be down
     return WantedPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
 
 
 def is_requested(user: Child) -> bool:
-    """True if the User's annotation was emptied, which is how a person or `rotate` asks for a new password."""
+    """True if a person or `rotate` has asked for a new password, by emptying the annotation `passwords.GENERATION`."""
     return user.metadata.annotations.get(passwords.GENERATION) == ""
 
 
@@ -117,19 +121,22 @@ def _describe_immutable_secret(order: ServiceOrder, account: Account, seen: Seen
 
 
 def _decide_preflight(order: ServiceOrder, user: Child, seen: Seen) -> Decision | None:
-    """Returns the wait for the preflight. None if it has passed, or if no working login could be lost."""
+    """Makes External Secrets fetch the current password once more, and returns the False condition until it has.
+
+    It returns None once that fetch has succeeded, or if clients have no working password to lose.
+    """
     current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
     if current is None or passwords.has_expired(user, seen.now):
-        return None
+        return None  # the password is lost or no longer works, so waiting would protect nothing
     if passwords.is_unusable(order.children, user, delivery.consumer(order.ref), seen):
-        return None
+        return None  # it may never have worked, or an earlier order's owner knows it
 
     fetch = delivery.external_reference(order.ref)
     if not seen.has_read(fetch):  # the request arrived during this step, and causes another reconciliation
         return _wait(fetch, "")
     external = seen.of(fetch)
     if external is None or not order.marks.own(external.metadata):
-        return None
+        return None  # the order has no ExternalSecret that could be tested
     delivered = seen.of(delivery.consumer(order.ref))
     if delivered is None or delivered.data.get("password") != current.data.get("password"):
         return None  # clients do not have the current password anyway

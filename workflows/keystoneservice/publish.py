@@ -63,12 +63,14 @@ def decide_publish(order: ServiceOrder, generation: int, content: Content | None
 
 
 def _check_source(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+    """Writes the login into the source Secret. None once it is there."""
     source = order.inherited.onto(delivery.source_secret(order))
     source_with_deferral = legacy.with_deferral_recorded(source, order, seen)
     return _unless_declared(order, source_with_deferral, seen, content.source)
 
 
 def _check_push(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+    """Writes the PushSecret, and waits for its push. None once OpenBao has the login."""
     push = delivery.push_secret(order, content.digest)
     if (decision := _unless_declared(order, push, seen)) is not None:
         return decision
@@ -122,6 +124,7 @@ def _was_fetched_for(order: ServiceOrder, consumer: Child) -> bool:
 
 
 def _check_fetch(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+    """Writes the ExternalSecret, and waits for its fetch. None once the consumer Secret has the login."""
     pushed = seen.of(delivery.push_reference(order.ref))
     assert pushed is not None
     keys = delivery.delivered_keys(content.source)
@@ -130,6 +133,7 @@ def _check_fetch(order: ServiceOrder, content: Content, seen: Seen) -> Decision 
     consumer = seen.of(delivery.consumer(order.ref))
     stale_keys = _stale_keys(consumer, content)
 
+    # The ExternalSecret gets the order's labels and annotations, unless they alone would cause a fetch at an upgrade.
     needs_no_fetch = not stale_keys and external is not None and not outdated(external.metadata, fetch)
     if not (needs_no_fetch and legacy.is_metadata_deferred(order, seen)):
         fetch = order.inherited.onto(fetch)
@@ -201,41 +205,54 @@ def _delivered(order: ServiceOrder, content: Content, now: datetime) -> Decision
 def _unless_declared(
     order: ServiceOrder, wanted: Body, seen: Seen, data: dict[str, str] | None = None
 ) -> Decision | None:
-    """Returns the write that updates the object, or the obstacle to that write. None if the object is as declared.
+    """Writes the source Secret, the PushSecret or the ExternalSecret unless it matches its manifest `wanted`.
 
-    data  the fingerprints that a Secret must have; additional keys stay
+    It returns the False condition with that write, or None if nothing has to be written.
+
+    data  for the source Secret, the fingerprints of the values that it must have
     """
     live = seen.of(wanted)
     if live is None:
         return _apply(wanted)
     if obstacle := foreign_or_deleting(live, order.marks):
-        if obstacle.phase is Phase.REFUSED:
+        if obstacle.phase is Phase.REFUSED:  # a foreign object has the name
             return _error(obstacle.message)
-        return _wait(obstacle.message)
+        return _wait(obstacle.message)  # it is being deleted, and is made again afterwards
 
-    # CobaltCore marks its objects by an owner reference alone. Adding our labels causes a push and a fetch, so they
-    # are added with the next change that causes both anyway.
-    is_controlled = order.marks.controls(live.metadata)
-    unlabelled = _without_own_labels(wanted)
-    required = unlabelled if is_controlled else wanted
-    if as_declared(live, required) and not outdated(live.metadata, wanted) and includes(live.data, data or {}):
+    if data is not None and not includes(live.data, data):  # the login has changed
+        return _apply(wanted)
+    if _is_up_to_date(order, live, wanted):
         return None
-    if data is None and is_controlled and _lacks_only_owners(order, live, unlabelled):
-        return _apply(unlabelled)
+    if data is None and _needs_only_owner_references(order, live, wanted):
+        # This write leaves our labels out, because a new label would make External Secrets push or fetch.
+        return _apply(_without_own_labels(wanted))
     return _apply(wanted)
 
 
+def _is_up_to_date(order: ServiceOrder, live: Child, wanted: Body) -> bool:
+    """True if the object's spec and metadata need no write."""
+    if outdated(live.metadata, wanted):  # it still has a label or annotation that was removed from the order
+        return False
+    if order.marks.controls(live.metadata):
+        # CobaltCore marks its objects by an owner reference, without labels. Those may stay missing until the next
+        # write, because adding them after a takeover would make External Secrets push and fetch for every order.
+        return as_declared(live, _without_own_labels(wanted))
+    return as_declared(live, wanted)
+
+
+def _needs_only_owner_references(order: ServiceOrder, live: Child, wanted: Body) -> bool:
+    """True if CobaltCore has made the object, and it differs from `wanted` only in owner references and our labels."""
+    has_our_labels = bool(live.metadata.labels.keys() & order.marks.labels.keys())
+    if has_our_labels or not order.marks.controls(live.metadata):
+        return False
+    unlabelled = _without_own_labels(wanted)
+    return as_declared(live, {**unlabelled, "metadata": _without(unlabelled["metadata"], "ownerReferences")})
+
+
 def _without_own_labels(wanted: Body) -> Body:
-    """Removes the labels that mark the object as a child from its manifest. Those copied from the order stay."""
+    """Returns the manifest without the two labels that name its order. Labels that are copied from the order stay."""
     inherited = Inherited(labels=Inherited.of(wanted["metadata"]).labels)
     return inherited.onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
-
-
-def _lacks_only_owners(order: ServiceOrder, live: Child, unlabelled: Body) -> bool:
-    """True if an object from CobaltCore differs only in its owner references. Writing those causes no push or fetch."""
-    if live.metadata.labels.keys() & order.marks.labels.keys():
-        return False
-    return as_declared(live, {**unlabelled, "metadata": _without(unlabelled["metadata"], "ownerReferences")})
 
 
 def _apply(manifest: Body) -> Decision:

@@ -39,46 +39,66 @@ def generation_in(suffix: str) -> int:
 def decide_credentials(
     series: Series, status: CredentialStatus, login: Login, reporting: Reporting, seen: Seen
 ) -> Decision:
-    """Returns the condition, the next writes, and the new fields of `CredentialStatus`."""
+    """Makes, switches and removes an order's application credentials, one step at a time.
+
+    It returns the condition, the next writes, and the new fields of `CredentialStatus`.
+
+    login      the user's password login, with which K-ORC makes and revokes the credentials
+    reporting  the type and the reasons of the condition
+    """
     generations = Generations(series, status, seen).recovered()
     if series.creation_blocker and not generations.live:
+        # The order has no credential and may get none. Without the login, K-ORC cannot finish one that it has begun.
         writes = withdraw(series.children, seen)
         return Decision(verdict=series.creation_blocker, writes=writes, fields=_fields(generations))
     login_state = _decide_login(generations, login)
-    if login_state.phase is Phase.REFUSED:
+    if login_state.phase is Phase.REFUSED:  # a foreign Secret has the login's name, and K-ORC must not use that
         decision = blocked(reporting.type, series.children.plane, login_state, reporting.reasons)
         return replace(decision, fields=_fields(generations))
 
     wanted = generations.wanted
-    if wanted == generations.live:
+    if wanted == generations.live:  # no rotation is under way
         state = _reported_state(generations, wanted, login_state)
     else:
         state = _decide_successor(generations, wanted, login_state)
-        if state.ready:
+        if state.ready:  # the successor works, so it becomes live, and the old one's grace period begins
             generations = generations.switched(wanted, seen.now)
 
     removing = _decide_removal(generations, wanted)
-    if not removing.left:
+    if not removing.left:  # nothing is being revoked any more, so `rotate --now` may report its success
         generations = generations.with_revocation_confirmed()
 
-    if series.creation_blocker and wanted != generations.live:
-        decision = Decision(verdict=series.creation_blocker)
-    elif blocker := condition.blocker(generations, state, removing):
-        decision = blocked(reporting.type, series.children.plane, blocker, reporting.reasons)
-    else:
-        pending = state.message or condition.pending(generations, removing)
-        decision = condition.working(generations, reporting, condition.summary(generations, login_state), pending)
-
-    # After a refused login, the step waits for the imports that find the cause.
-    finds_cause = login_state.phase is Phase.FAILED and condition.korc_is_busy(seen)
+    decision = _condition(generations, wanted, state, login_state, removing, reporting)
+    # After Keystone has refused the login, K-ORC looks up whether user or project is disabled. That takes seconds, so
+    # the step waits for the answer (`linger`) and can report the cause at once.
+    awaits_cause = login_state.phase is Phase.FAILED and condition.korc_is_busy(seen)
     writes = (*login_state.writes, *state.writes, *removing.writes, *legacy.record_roles(generations))
-    return replace(decision, writes=writes, fields=_fields(generations), linger=decision.linger or finds_cause)
+    return replace(decision, writes=writes, fields=_fields(generations), linger=decision.linger or awaits_cause)
+
+
+def _condition(
+    generations: Generations,
+    wanted: int,
+    state: ChildState,
+    login_state: ChildState,
+    removing: Removing,
+    reporting: Reporting,
+) -> Decision:
+    """Returns the order's condition, without writes. `state` is that of generation `wanted`."""
+    series = generations.terms
+    if series.creation_blocker and wanted != generations.live:
+        # As long as no rotation is needed, the blocker is only a remark in the True condition.
+        return Decision(verdict=series.creation_blocker)
+    if blocker := condition.blocker(generations, state, removing):
+        return blocked(reporting.type, series.children.plane, blocker, reporting.reasons)
+    unfinished = state.message or condition.pending(generations, removing)
+    return condition.working(generations, reporting, condition.summary(generations, login_state), unfinished)
 
 
 def decide_retirement(series: Series, status: CredentialStatus, reporting: Reporting, seen: Seen) -> Decision:
     """Removes the credentials of an order that no longer declares any. The delivered one gets its grace period."""
     generations = Generations(series, status, seen).recovered()
-    if generations.live:
+    if generations.live:  # it becomes the previous generation, without a successor
         generations = generations.switched(0, seen.now)
     removing = _decide_removal(generations, 0)
     pending = condition.pending(generations, removing)
@@ -87,6 +107,7 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
         decision = blocked(reporting.type, series.children.plane, overdue, reporting.reasons)
     else:
         decision = condition.working(generations, reporting, "The application credential is being retired.", pending)
+    # Without fields, the caller removes `applicationCredential` from the status, and this step no longer runs.
     has_credentials = bool(generations.previous or removing.left)
     return replace(decision, writes=removing.writes, fields=_fields(generations) if has_credentials else {})
 
@@ -150,9 +171,9 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
     if number in generations.credentials:
         return _existing_successor(generations, number, login_state)
     if series.creation_blocker:
-        return ChildState(phase=Phase.WAITING)
+        return ChildState(phase=Phase.WAITING)  # nothing is created, and the condition has the blocker's message
     being_revoked = [revocation.name for revocation in revocations(series.children.marks, seen)]
-    if credential["metadata"]["name"] in being_revoked:
+    if credential["metadata"]["name"] in being_revoked:  # that revocation would delete the new credential too
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is made again once it is revoked.")
 
     if not generations.has_secret(number):

@@ -157,7 +157,7 @@ class Generations(Overlap):
 
     @property
     def highest_restored(self) -> int:
-        """A name that is taken in Keystone counts too, because a generation that followed the backup has it."""
+        """Returns the highest generation that comes from a backup, or whose name an earlier one has in Keystone."""
         numbers = [number for number in self.credentials if self._is_name_taken(number) or self._is_from_backup(number)]
         return max(numbers, default=0)
 
@@ -172,7 +172,7 @@ class Generations(Overlap):
 
     @property
     def due(self) -> bool:
-        """A rotation is also due if the user has got a role that the live credential lacks."""
+        """True if the user has got a role that the live credential lacks, or if `Overlap.due` is."""
         has_new_role = bool(self.terms.roles - self._live_roles)
         if has_new_role and not self.terms.role_is_pending:
             return True
@@ -205,7 +205,7 @@ class Generations(Overlap):
         return kept
 
     def is_unusable(self, number: int) -> bool:
-        """A credential that was deleted in Keystone is unusable too."""
+        """True if the credential was deleted in Keystone, has lost its Secret, or has expired."""
         if number in self.credentials and korc.vanished(self.credentials[number]):
             return True
         return super().is_unusable(number)

@@ -162,7 +162,7 @@ async def _read_undeclared(ctx: ServiceContext, projection: Projection) -> Block
 
 
 async def _pass_request_on(ctx: ServiceContext, user: Child | None) -> None:
-    """Requests the next application credential too, if a person has emptied the User's annotation.
+    """Requests the next application credential too, if a person has requested a new password on the User.
 
     That person wants the delivered login replaced, and the new password alone would not do that.
     """
@@ -222,7 +222,7 @@ async def nudge_account(shared: StepContext, generation: int) -> None:
 
 
 async def _request_password(ctx: ServiceContext, generation: int) -> None:
-    """Empties the User's annotation, as a person would. Does nothing if the User has left `generation` already."""
+    """Requests a new password by emptying `GENERATION` on the User. Does nothing unless the User has `generation`."""
     namespace = ctx.plane.namespace
     name = ctx.order.children.name("user")
     raw = await ctx.management.get(KORC_USER, namespace, name)

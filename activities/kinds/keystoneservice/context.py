@@ -47,10 +47,11 @@ ACCOUNT = Block(
 
 @dataclass(frozen=True)
 class BlockReading:
-    """The result of `ServiceContext.read`.
+    """Records whether a block has to be made again, as `ServiceContext.read` has found it.
 
     starts_over  the block's service, project or user is missing, or may have been made under another name
-    claims       the Leases that the order holds for the old and new names. None if no child has another name
+    claims       the claims that the order holds for old and new names. They are not read (None) if
+                 no child has another name
     """
 
     block: Block
