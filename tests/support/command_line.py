@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import socket
 import sys
 from collections.abc import Iterator
@@ -33,6 +34,11 @@ class Output:
     @property
     def json(self) -> Any:
         return json.loads(self.out)
+
+    def too_long(self, columns: int) -> list[str]:
+        """Returns the lines that exceed the width, except a single name or command, which is never broken."""
+        unbreakable = r" *(-> )?(\S+|\S*`[^`]+`\S*|\(?(kubectl|c5c3-orders|temporal|bao) .*)"
+        return [line for line in self.out.splitlines() if len(line) > columns and not re.fullmatch(unbreakable, line)]
 
     def line(self, *words: str) -> str:
         """The one line that has all of these words."""

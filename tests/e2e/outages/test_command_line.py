@@ -253,7 +253,7 @@ async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(
         assert (check["area"], check["state"]) == (area, "fail"), check
         assert remedy in check["remedy"], check
     assert shown.code == 1
-    assert max(map(len, shown.out.splitlines())) <= 120
+    assert shown.too_long(120) == []
     assert not [each for each in real_stack.secrets if each in said.out + shown.out]
 
     await served.delete()

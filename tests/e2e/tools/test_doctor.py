@@ -37,7 +37,7 @@ async def test_a_stack_that_is_well_is_said_to_be(real_stack: Stage) -> None:
         for columns in (80, 160):
             shown = await run(real_stack.stack, "doctor", columns=columns)
             assert shown.code == 0
-            assert max(map(len, shown.out.splitlines())) <= columns
+            assert shown.too_long(columns) == []
     finally:
         await order.delete()
         await order.gone()
