@@ -13,13 +13,14 @@ from activities.clients.kube.cluster import Cluster
 from workflows.api.kinds import LEASE
 from workflows.reconcile.decision import Write
 from workflows.reconcile.naming import EXACT
+from workflows.reconcile.times import micro_time
 
 
 async def claim(cluster: Cluster, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:
     """Tries to claim the name and returns its holder. None means that the Lease has just vanished: try again."""
     body = {
         "metadata": {"name": name, "namespace": namespace, "labels": dict(labels)},
-        "spec": {"holderIdentity": holder, "acquireTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")},
+        "spec": {"holderIdentity": holder, "acquireTime": micro_time(datetime.now(UTC))},
     }
     try:
         await cluster.create(LEASE, body)

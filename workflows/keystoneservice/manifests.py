@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import re
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
@@ -71,6 +71,7 @@ def prefix(order: OrderRef) -> str:
     return f"{order.name}-{_short_hash(order.key)}-registration-"
 
 
+@lru_cache(maxsize=1024)  # every decision builds the same names
 def _short_hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:8]
 

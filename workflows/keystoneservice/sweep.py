@@ -61,7 +61,9 @@ def keeps(order: OrderRef, spec: KeystoneServiceSpec) -> Callable[[str], bool]:
     return lambda name: name in names or name.startswith(stems)
 
 
-def spared(marks: Marks, seen: Seen, declares: Callable[[str], bool], replaced: Collection[str]) -> frozenset[str]:
+def unknown_to_keep(
+    marks: Marks, seen: Seen, declares: Callable[[str], bool], replaced: Collection[str]
+) -> frozenset[str]:
     """Returns the names of the children that another operator made for the order, and of the imports they need.
 
     Such a child goes only with a user, project or service that the spec no longer declares.
@@ -69,6 +71,8 @@ def spared(marks: Marks, seen: Seen, declares: Callable[[str], bool], replaced: 
     replaced  the names of the children of a former identity
     """
     unknown = unserved.children(marks, seen)
+    if not unknown:
+        return frozenset()
     unknown_names = {child.metadata.name for child in unknown}
     undeclared = {
         child.metadata.name
@@ -79,19 +83,19 @@ def spared(marks: Marks, seen: Seen, declares: Callable[[str], bool], replaced: 
     return names_to_keep(unknown, must_go.__contains__)
 
 
-def keeps_now(order: ServiceOrder, spec: KeystoneServiceSpec, seen: Seen) -> Callable[[str], bool]:
-    """Like `keeps`, except for endpoints. Each has a child with and one without a region, and the unused one goes."""
-    declares = keeps(order.ref, spec)
-    if spec.catalog is None:
-        return declares
-    needed = kept_endpoints(entry(order, spec.catalog), seen)
-    replaced = _endpoint_names(order.ref, spec.catalog) - needed
+def without_replaced_endpoints(
+    declares: Callable[[str], bool], order: ServiceOrder, catalog: Catalog, seen: Seen
+) -> Callable[[str], bool]:
+    """Narrows the result of `keeps`. An endpoint has a child with and one without a region, and the unused one goes."""
+    needed = kept_endpoints(entry(order, catalog), seen)
+    replaced = _endpoint_names(order.ref, catalog) - needed
     return lambda name: name in needed or (declares(name) and name not in replaced)
 
 
 def _endpoint_names(order: OrderRef, catalog: Catalog) -> set[str]:
-    """Both children of each declared endpoint, and their probes."""
-    names = {prefix(order) + suffix for each in catalog.endpoints for suffix in ENDPOINT_SUFFIXES.of(each.interface)}
+    """Returns the names of both children of each declared endpoint, and of their probes."""
+    start = prefix(order)
+    names = {start + suffix for endpoint in catalog.endpoints for suffix in ENDPOINT_SUFFIXES.of(endpoint.interface)}
     return names | {name + PROBE for name in names}
 
 

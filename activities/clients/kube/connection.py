@@ -95,7 +95,7 @@ class Connection:
         span.set_attribute("http.response.status_code", status)
         self.refused = f"the API server{self.where} does not accept our login" if status == 401 else ""
         if status >= 400:
-            raise responses.refusal(context, status, data)
+            raise responses.error_of(context, status, data)
         if (result := responses.parsed(data)) is None:
             raise responses.unreadable(context, status)
         return result
@@ -108,7 +108,7 @@ class Connection:
         try:
             async with await self._send(request, silence=silence) as response:
                 if response.status >= 400:
-                    refusal = responses.refusal(context, response.status, await response.read())
+                    refusal = responses.error_of(context, response.status, await response.read())
                     self._pauses.record(kind, refusal, response.headers.get("Retry-After", ""))
                     raise refusal
                 async for line in responses.lines(response.content):
@@ -140,7 +140,7 @@ class Connection:
             pause = response.headers.get("Retry-After")
             if pause is None:
                 return status, data
-            paused = self._pauses.record(request.kind, responses.refusal("", status, data), pause)
+            paused = self._pauses.record(request.kind, responses.error_of("", status, data), pause)
             if not (paused and status == 429):
                 return status, data
 

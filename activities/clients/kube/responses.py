@@ -37,7 +37,7 @@ def unreadable(context: str, status: int) -> ClusterError:
     return ClusterError(context, status, "Unreadable", "the response is not that of a Kubernetes API server")
 
 
-def refusal(context: str, status: int, data: bytes) -> ClusterError:
+def error_of(context: str, status: int, data: bytes) -> ClusterError:
     """Converts an error response. Only the message of a Kubernetes Status is quoted, never another body."""
     body = parsed(data)
     if body is None or body.get("kind") != "Status":

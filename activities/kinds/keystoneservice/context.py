@@ -15,7 +15,7 @@ from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog
 from workflows.children.declared import Children
 from workflows.children.removal import Removing, decide_removal
 from workflows.keystone.answers import proof_kind
-from workflows.keystone.declared import SECRETS
+from workflows.keystone.declared import ENDPOINTS, SECRETS
 from workflows.keystoneservice import gates, identity, sweep
 from workflows.keystoneservice.identity import FormerIdentity
 from workflows.keystoneservice.manifests import ServiceOrder
@@ -132,10 +132,16 @@ class ServiceContext(StepContext):
         new_claims = {name for name, holder in seen.claims.items() if holder == self.inputs.ref.workflow_id}
         return identity.former_identity(self.order, self._declared(reading.block), seen, reading.claims | new_claims)
 
+    @cached_property
+    def _is_declared(self) -> Callable[[str], bool]:
+        return sweep.keeps(self.order.ref, self.spec)
+
     def decide_sweep(self, children: Sequence[Children], former: FormerIdentity, seen: Seen) -> Removing:
         """Decides on removing those of `children` that the spec does not declare, or that have a former name."""
-        is_declared = sweep.keeps_now(self.order, self.spec, seen)
-        unknown = sweep.spared(self.marks, seen, is_declared, former.names)
+        is_declared = self._is_declared
+        if ENDPOINTS in children and self.spec.catalog is not None:
+            is_declared = sweep.without_replaced_endpoints(is_declared, self.order, self.spec.catalog, seen)
+        unknown = sweep.unknown_to_keep(self.marks, seen, is_declared, former.names)
         # The Domain that user and project refer to stays, even if the spec now names it differently.
         domain = identity.domain_in_use(self.order, seen) if self.spec.account else ""
 

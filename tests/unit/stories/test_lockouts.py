@@ -217,7 +217,10 @@ async def test_a_lease_in_the_tenants_namespace_does_not_count(story):
 async def test_the_command_changes_nothing_after_a_typing_error_or_without_a_yes(story, monkeypatch, capsys):
     for options, message in (
         ({"namespace": "tema-a"}, "no plane assigns tema-a.*Did you mean team-a?"),
-        ({"cluster": "edge-9"}, "no plane assigns team-a@edge-9.*No plane names a cluster edge-9.*clusters: .*management"),
+        (
+            {"cluster": "edge-9"},
+            "no plane assigns team-a@edge-9.*No plane names a cluster edge-9.*clusters: .*management",
+        ),
         ({"plane": "pc"}, "there is no ControlPlane pc. The planes are openstack/cp"),
         ({"yes": False}, "no terminal"),
     ):
