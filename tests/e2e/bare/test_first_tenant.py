@@ -15,7 +15,6 @@ import subprocess
 import sys
 import sysconfig
 from contextlib import asynccontextmanager
-from dataclasses import replace
 
 import psutil
 import pytest
@@ -26,6 +25,7 @@ from deploy.local import kube, stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.parts import external_plane, keystone, temporal
 from tests import ROOT
+from tests.support import shown
 from tests.support.audit import Audit, writes
 from tests.support.command_line import Output, closed_port, failed, found
 from tests.support.deploy.helm import PRODUCT, merged
@@ -148,6 +148,14 @@ async def logs_in(stage, shell):
     assert project["id"] in token
 
 
+async def verifies_as_the_install_page_shows(shell):
+    """The page says that the counts after `0 fail` vary, so they are not compared."""
+    (verify,) = [block for block in blocks(INSTALL, "sh") if block.text.endswith("c5c3-orders doctor\n")]
+    checks, passed, _ = (await shell.run("c5c3-orders doctor")).partition("\n0 fail")
+    assert passed
+    assert shown.matches(verify.output.text.partition("0 fail")[0], checks), checks
+
+
 async def diagnosis(shell):
     return Output(0, await shell.run("c5c3-orders doctor -o json"), "")
 
@@ -180,8 +188,7 @@ async def test_run_serves_the_page_and_a_second_run_finishes_its_work_after_a_ki
     async with person.running() as first:
         await first.ready()
         await first.logs("serving orders from task queue c5c3-orders")
-        (verify,) = [block for block in blocks(INSTALL, "sh") if block.text.endswith("c5c3-orders doctor\n")]
-        await person.shell().follow([replace(verify, text="c5c3-orders doctor\n")])
+        await verifies_as_the_install_page_shows(person.shell())
         async with person.running("second") as second, person.with_tenant(tmp_path) as shell:
             await logs_in(stage, shell)
             old = await shell.run("c5c3-orders credentials ksappcred/books-app -n books")
