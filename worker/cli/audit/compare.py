@@ -14,7 +14,7 @@ from os_service_types import ServiceTypes
 from worker.cli.audit import access
 from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
-from worker.cli.audit.keystone import NOUNS, KeystoneState, Wanted
+from worker.cli.audit.keystone import NOUNS, KeystoneState, ToRead
 from worker.cli.audit.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
@@ -48,7 +48,7 @@ def resources(children: Sequence[Owned]) -> Resources:
     return by_noun
 
 
-def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None = None) -> Wanted:
+def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None = None) -> ToRead:
     """Returns what has to be read from the plane's Keystone.
 
     suspects  in the second pass, the workflow ids with a finding. Only their users' groups and credentials are read
@@ -60,7 +60,7 @@ def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] 
         users &= access.users_of([owned for owned in children if owned.ref.workflow_id in suspects], children)
     ids = {noun: set(by_id) for noun, by_id in own.items()}
     ids["project"] |= {owned.child.status.id for owned in _imported_projects(children)}
-    return Wanted(ids=ids, grants=access.ordered_grants(inventory.children), users=users)
+    return ToRead(ids=ids, grants=access.ordered_grants(inventory.children), users=users)
 
 
 def findings(

@@ -48,7 +48,7 @@ class Grant(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Wanted:
+class ToRead:
     """What the orders have in Keystone.
 
     ids     of their resources, by noun
@@ -95,7 +95,7 @@ class KeystoneState:
         return (noun, id_) in self.names and self.names[noun, id_] is None
 
 
-def read(cloud: AdminCloud, wanted: Wanted, keystone_id: str = "") -> KeystoneState:
+def read(cloud: AdminCloud, wanted: ToRead, keystone_id: str = "") -> KeystoneState:
     """Logs in and reads what is `wanted`. Raises NotDone.
 
     keystone_id  the id of a role by which the plane recognizes its Keystone. Empty if it has recorded none
@@ -117,7 +117,7 @@ def read(cloud: AdminCloud, wanted: Wanted, keystone_id: str = "") -> KeystoneSt
         session.session.close()
 
 
-def read_state(lists: Lists, wanted: Wanted, *, has_password: bool) -> KeystoneState:
+def read_state(lists: Lists, wanted: ToRead, *, has_password: bool) -> KeystoneState:
     """Reads Keystone. Raises Failed if resources or role assignments cannot be listed, and records other failures."""
     errors: list[str] = []
     rows = {noun: _rows(lists, noun, wanted, errors) for noun in NOUNS}
@@ -154,7 +154,7 @@ def _noting(state: KeystoneState, what: str, *, needs_password: bool = False) ->
             state.errors.append(f"{what} could not be read: {error}")
 
 
-def _rows(lists: Lists, noun: str, wanted: Wanted, errors: list[str]) -> dict[str, Row]:
+def _rows(lists: Lists, noun: str, wanted: ToRead, errors: list[str]) -> dict[str, Row]:
     rows = _listed(lists, noun, errors)
     domains = {row.get("domain_id") for row in rows.values()}
     for id_ in wanted.ids[noun]:
@@ -188,7 +188,7 @@ def _is_in_database(id_: str) -> bool:
 
 
 def _names(
-    lists: Lists, grants: Collection[Grant], wanted: Wanted, rows: Mapping[str, Mapping[str, Row]]
+    lists: Lists, grants: Collection[Grant], wanted: ToRead, rows: Mapping[str, Mapping[str, Row]]
 ) -> dict[tuple[str, str], str | None]:
     """Reads the names in those grants of ordered users and projects that are missing or not ordered."""
     unknown = defaultdict[str, set[str]](set)

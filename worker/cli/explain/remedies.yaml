@@ -419,12 +419,14 @@
             that the message names. If they show a 403, run `c5c3-orders openbao setup-policies`.
         DeliveryRefused: &delivery-refused
           meaning: >-
-            A Secret with the name of the order's Secret exists, and is immutable, was not made by this order, or
-            belongs to another order of the same name.
+            The order's Secret cannot be written. An existing one is immutable, was not made by this order, or belongs
+            to another order of the same name. Or a name in the login has a carriage return, which a requested
+            `cloud.conf` cannot express.
           who: tenant
           help: >-
-            If it belongs to another order, delete this order and create it under another name. Otherwise delete the
-            Secret if nothing needs it, and the order writes its own.
+            If the Secret belongs to another order, delete this order and create it under another name. Otherwise delete
+            the Secret if nothing needs it, and the order writes its own. For a carriage return, remove `CloudConf` from
+            `spec.secret.formats`.
           in_message: true
         SecretInUse: &secret-in-use
           meaning: >-
@@ -529,7 +531,9 @@
         WaitingForDBCredentials:
           meaning: OpenBao has not been set up for the plane's MariaDB yet.
           who: platform
-          help: Run `c5c3-orders openbao setup-database-tenant` with the arguments that the message has.
+          help: >-
+            Run `c5c3-orders openbao setup-database-tenant {plane_namespace} NAME` with the plane's name. If the plane
+            has no condition `DBCredentialsReady` at all, add its namespace to the chart's `planes.serve`.
           in_message: true
         TargetClusterUnavailable:
           meaning: >-
@@ -580,8 +584,8 @@
           meaning: OpenBao is sealed, does not answer, or has refused a request.
           who: platform
           help: >-
-            Check it with `bao status`, and unseal it if necessary. If the message has a 403, run `c5c3-orders openbao
-            setup-policies`. Then run `c5c3-orders resync {order}`.
+            Check it with `bao status`, and unseal it if necessary. If the message names a command of `c5c3-orders
+            openbao`, run that. Then run `c5c3-orders resync {order}`.
         CredentialRefreshOverdue:
           meaning: >-
             The database login is older than 26 hours, although it should be replaced daily. It expires at 48 hours.
