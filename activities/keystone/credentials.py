@@ -30,15 +30,19 @@ _KINDS = [children.resource for children in credentials.CHILDREN]
 
 
 @dataclass(frozen=True)
-class Access:
-    """The user's login for K-ORC: the values of its Secret, and their description for decisions."""
+class KorcLogin:
+    """The user's password login, with which K-ORC creates and deletes the user's application credentials.
+
+    values  the content of its Secret, with the password
+    login   the same without secrets, for the decisions
+    """
 
     values: Values
     login: Login
 
 
-async def access(ctx: StepContext, series: Series, password: str) -> Access | None:
-    """The login with this password, or None if the CA bundle that the plane names is missing."""
+async def build_korc_login(ctx: StepContext, series: Series, password: str) -> KorcLogin | None:
+    """Returns the user's login with this password, or None if the CA bundle that the plane names is missing."""
     user_id, project_id, *roles = series.scope
     values = {clouds.DOCUMENT: clouds.login_by_id(clouds.Cloud.of(ctx.plane), user_id, password, project_id)}
     _, bundle = ctx.plane.keystone_bundle
@@ -46,27 +50,30 @@ async def access(ctx: StepContext, series: Series, password: str) -> Access | No
         values[clouds.CACERT] = authority
     elif bundle.name:
         return None
-    content = fingerprints(values)
-    return Access(
-        values,
-        Login(
-            children=series.children, content=content, user_id=user_id, project_id=project_id, grants=",".join(roles)
-        ),
+    login = Login(
+        children=series.children,
+        content=fingerprints(values),
+        user_id=user_id,
+        project_id=project_id,
+        grants=",".join(roles),
     )
+    return KorcLogin(values, login)
 
 
 async def provision(
-    ctx: StepContext, series: Series, status: CredentialStatus, access: Access, reporting: Reporting
+    ctx: StepContext, series: Series, status: CredentialStatus, korc_login: KorcLogin, reporting: Reporting
 ) -> Decision:
-    """Makes, switches and removes generations."""
-    async with await ctx.projection(fill=partial(_fill, access.values)) as projection:
+    """Creates the next application credential when it is due, switches to it, and deletes those that it replaces."""
+    async with await ctx.projection(fill=partial(_fill, korc_login.values)) as projection:
         await read(ctx, projection)
         await projection.get(series.delivered)
         seen = projection.seen
         wanted = Generations(series, status, seen).recovered().wanted
-        named = (access.login.secret, series.secret(wanted), series.credential(wanted, seen))
+        named = (korc_login.login.secret, series.secret(wanted), series.credential(wanted, seen))
         await projection.get_missing(*named)
-        return await projection.drive(partial(credentials.decide_credentials, series, status, access.login, reporting))
+        return await projection.drive(
+            partial(credentials.decide_credentials, series, status, korc_login.login, reporting)
+        )
 
 
 async def suspend(ctx: StepContext, refusal: Verdict) -> Decision:
@@ -79,24 +86,25 @@ async def suspend(ctx: StepContext, refusal: Verdict) -> Decision:
 
 
 async def retire(ctx: StepContext, series: Series, status: CredentialStatus, reporting: Reporting) -> Decision:
-    """Removes all generations. The decision has no fields once nothing is left."""
+    """Deletes all credentials of an order that no longer declares any. The status fields go with the last one."""
     async with await ctx.projection() as projection:
         await read(ctx, projection)
         await projection.get(series.delivered)
         return await projection.drive(partial(credentials.decide_retirement, series, status, reporting))
 
 
-async def revoke(ctx: StepContext, access: Access | None) -> Removing:
-    """Revokes all credentials of a deleted order. Without `access`, the plane's admin deletes them."""
-    login = access.login if access else None
-    async with await ctx.projection(fill=partial(_fill, access.values if access else {})) as projection:
+async def revoke(ctx: StepContext, korc_login: KorcLogin | None) -> Removing:
+    """Revokes all credentials of a deleted order. Without a login, the plane's admin deletes them."""
+    login = korc_login.login if korc_login else None
+    values = korc_login.values if korc_login else {}
+    async with await ctx.projection(fill=partial(_fill, values)) as projection:
         await read(ctx, projection)
         deleted = ctx.inputs.order.deleted
         return await projection.drive(partial(credentials.decide_revocations, ctx.children, login, deleted))
 
 
 async def read(ctx: StepContext, projection: Projection) -> None:
-    """Reads the children of a series, with the contents of their Secrets."""
+    """Reads the order's application credentials, their Secrets with the contents, and what their revocations need."""
     await projection.list(ctx.plane.namespace, (*_KINDS, proof_kind(ctx.plane)), contents=True)
     await read_joined(ctx, projection)
 
@@ -105,13 +113,11 @@ async def request_credential(ctx: StepContext, generation: int) -> None:
     """Requests the generation after this one, and after any that has failed."""
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_APPLICATION_CREDENTIAL,))
-    spent = (
-        n
-        for n, each in ctx.children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, projection.seen).items()
-        if failed(each)
-    )
+    existing = ctx.children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, projection.seen)
+    failed_generations = [number for number, credential in existing.items() if failed(credential)]
+    requested = max([generation, *failed_generations]) + 1
     revoked = generation if ctx.inputs.order.revokes else 0
-    await request_generation(ctx, SECRET, LOGIN, max((generation, *spent)) + 1, revoked)
+    await request_generation(ctx, SECRET, LOGIN, requested, revoked)
 
 
 async def end_retired(ctx: StepContext, status: CredentialStatus) -> None:
@@ -121,6 +127,14 @@ async def end_retired(ctx: StepContext, status: CredentialStatus) -> None:
 
 
 def _fill(values: Values, body: Object) -> Object:
+    """Gives a Secret that is about to be written its content."""
     if body["kind"] != SECRET:
         return body
-    return with_values(body, values if body["metadata"]["name"].endswith(LOGIN) else {"value": passwords.new()})
+    if body["metadata"]["name"].endswith(LOGIN):
+        return with_values(body, values)
+    return with_values(body, {"value": passwords.new()})  # the secret of a new credential
+
+
+# Former names.
+Access = KorcLogin
+access = build_korc_login

@@ -1,4 +1,4 @@
-"""What a lockout reads and writes in Keystone. `workflows.access` makes the decisions."""
+"""Carries out a lockout in Keystone. `workflows.access` makes the decisions."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ async def disable_endpoints(ctx: StepContext, lockout: Lockout) -> Progress:
 @implements(cutoffs.WITHDRAW_ROLES)
 async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> Progress:
     if lockout.undo:
-        return Progress()
+        return Progress()  # the order grants its roles again by itself
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)})
         await read_joined(ctx, projection)
@@ -44,11 +44,13 @@ async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> Progress:
 
 @implements(cutoffs.REVOKE_CREDENTIALS)
 async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> Progress:
-    """An undo finishes the deletions too, because the credentials would work again with their user."""
+    """Deletes the application credentials. An undo finishes that too, or they would work again with their user."""
     async with await ctx.projection() as projection:
         await credentials.read(ctx, projection)
         await projection.drive(partial(grants.decide_request, ctx.children))
         progress = await projection.drive(partial(grants.decide_credentials, ctx.children))
         if not progress.linger:
             await projection.drive(partial(grants.decide_secrets, ctx.children))
-    return Progress() if lockout.undo and not progress.linger else progress
+    if lockout.undo and not progress.linger:
+        return Progress()  # an undo does not report finished deletions
+    return progress

@@ -15,21 +15,32 @@ from workflows.logins.clouds import CACERT, DOCUMENT, Cloud
 
 @dataclass(frozen=True)
 class Consumer:
-    """The readers of an order's Secret. `authority` is Keystone's own CA certificate, or empty."""
+    """Describes how the clients that read an order's Secret reach Keystone.
+
+    block      the order's `secret` block, which asks for additional formats
+    authority  Keystone's own CA certificate, or empty
+    """
 
     cloud: Cloud
     block: LoginSecretSpec | None
     authority: str
 
     def additional(self, login: Values) -> Values:
+        """Returns the keys that the Secret has beside the login, such as other formats of it."""
         return formats.additional(self.cloud, login, self.block, self.authority)
 
 
 async def consumer_of(ctx: StepContext, block: LoginSecretSpec | None, secret: str, source_namespace: str) -> Consumer:
-    """`secret` is the password or the credential's secret. `source_namespace` has the order's source Secret."""
-    cloud, authority = Cloud.of(ctx.plane, ctx.inputs.ref.cluster), await _delivered_authority(ctx)
+    """Reads how the order's clients reach Keystone.
+
+    secret            the password, or the application credential's secret
+    source_namespace  the namespace of the order's source Secret, which has the login that was delivered last
+    """
+    cloud = Cloud.of(ctx.plane, ctx.inputs.ref.cluster)
+    authority = await _delivered_authority(ctx)
     if block is not None:
-        cloud = replace(cloud, name=block.cloud_name or cloud.name, ca_file=block.ca_file if authority else "")
+        ca_file = block.ca_file if authority else ""
+        cloud = replace(cloud, name=block.cloud_name or cloud.name, ca_file=ca_file)
     elif not ctx.plane.external and cloud.interface != "internal":
         source = await ctx.management.get(SECRET, source_namespace, ctx.children.name("source"))
         cloud = legacy.with_delivered_interface(cloud, text_of(source, DOCUMENT), secret)
@@ -37,7 +48,10 @@ async def consumer_of(ctx: StepContext, block: LoginSecretSpec | None, secret: s
 
 
 async def authority_of(ctx: StepContext) -> str | None:
-    """Keystone's own CA certificate: the plane's bundle, or else K-ORC's. None while its Secret is missing."""
+    """Returns Keystone's own CA certificate, from the plane's bundle or else from K-ORC's Secret.
+
+    The result is empty if Keystone needs none, and None while the Secret that should have it is missing.
+    """
     plane = ctx.plane
     _, bundle = plane.keystone_bundle
     if bundle.name:
@@ -50,8 +64,10 @@ async def authority_of(ctx: StepContext) -> str | None:
 
 
 async def _delivered_authority(ctx: StepContext) -> str:
-    """While the plane's certificate is missing, the delivered one stays."""
-    if (authority := await authority_of(ctx)) is not None:
+    """Returns the CA certificate to deliver. While the plane's is missing, that is the one delivered before."""
+    authority = await authority_of(ctx)
+    if authority is not None:
         return authority
     ref = ctx.inputs.ref
-    return text_of(await ctx.home.get(SECRET, ref.namespace, delivered_name(ref)), CACERT)
+    delivered = await ctx.home.get(SECRET, ref.namespace, delivered_name(ref))
+    return text_of(delivered, CACERT)

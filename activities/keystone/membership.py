@@ -21,8 +21,9 @@ from workflows.reconcile.payloads import OrderSeen
 
 
 async def read(ctx: StepContext, references: Mapping[str, Sequence[Object]]) -> Membership:
-    """Both referenced orders must exist."""
-    (user,), (project,) = references["user"], references["project"]
+    """Returns the user and the project that the order refers to. Both orders must exist."""
+    (user,) = references["user"]
+    (project,) = references["project"]
     return Membership(
         user_name=KeystoneUserSpec.model_validate(user["spec"]).effective_name(user["metadata"]["name"]),
         user=KeystoneUserStatus.model_validate(user.get("status") or {}),
@@ -33,7 +34,7 @@ async def read(ctx: StepContext, references: Mapping[str, Sequence[Object]]) -> 
 
 
 async def read_for_group(ctx: StepContext, group: Group, references: Mapping[str, Sequence[Object]]) -> GroupMembership:
-    """The referenced project must exist."""
+    """Returns the group with the project that the order refers to. The project's order must exist."""
     (project,) = references["project"]
     return GroupMembership(
         group=group,
@@ -43,14 +44,30 @@ async def read_for_group(ctx: StepContext, group: Group, references: Mapping[str
 
 
 async def _children(ctx: StepContext, kind: OrderKind, raw: Object) -> Manifests:
-    """The children carry the name that the cluster had at their creation. The claim that their order holds has it."""
-    here, meta = ctx.inputs.ref, raw["metadata"]
-    ref = OrderRef(kind=kind.name, cluster=here.cluster, namespace=here.namespace, name=meta["name"])
-    order = OrderSeen(plane_key=ctx.plane.key, spec=raw["spec"], status=raw.get("status") or {})
-    claim = kind.identity.claim(ref, order, ctx.plane) if ref.cluster else ""
-    lease = await ctx.management.get(LEASE, ctx.plane.namespace, claim) if claim else None
-    if lease is not None and (lease.get("spec") or {}).get("holderIdentity") == ref.workflow_id:
-        ref = ref.under((order_named(kind.name, lease["metadata"].get("labels") or {}) or ref).cluster)
-    elif here.made_on:  # the referenced order has yet to take its claim over from the former name
-        ref = ref.under(here.made_on)
+    """Returns the builder for the names of a referenced order's children.
+
+    These names depend on the name that the order's cluster had when the children were created.
+    """
+    own_ref = ctx.inputs.ref
+    meta = raw["metadata"]
+    ref = OrderRef(kind=kind.name, cluster=own_ref.cluster, namespace=own_ref.namespace, name=meta["name"])
+    if claim := await _held_claim(ctx, kind, ref, raw):
+        as_labelled = order_named(kind.name, claim["metadata"].get("labels") or {}) or ref
+        ref = ref.under(as_labelled.cluster)
+    elif own_ref.made_on:  # the referenced order has yet to take its claim over from the former name
+        ref = ref.under(own_ref.made_on)
     return Manifests(kind.marks(ref, meta["uid"]), ctx.plane)
+
+
+async def _held_claim(ctx: StepContext, kind: OrderKind, ref: OrderRef, raw: Object) -> Object | None:
+    """Returns the Lease that an order on a target cluster holds. Its labels have the cluster's original name."""
+    if not ref.cluster:
+        return None
+    order = OrderSeen(plane_key=ctx.plane.key, spec=raw["spec"], status=raw.get("status") or {})
+    name = kind.identity.claim(ref, order, ctx.plane)
+    if not name:
+        return None
+    lease = await ctx.management.get(LEASE, ctx.plane.namespace, name)
+    if lease is None or (lease.get("spec") or {}).get("holderIdentity") != ref.workflow_id:
+        return None
+    return lease

@@ -11,7 +11,7 @@ from activities.step.functions import implements
 from workflows.api.kinds import KORC_USER, LEASE
 from workflows.children.removal import Removing
 from workflows.delivery.secret import delivered_reference
-from workflows.keystone import adoption
+from workflows.keystone import adoption, legacy
 from workflows.keystone.consumers import AWAIT_CONSUMERS, decide_consumers
 from workflows.keystone.removal import KORC
 from workflows.keystone.revocation import revocations
@@ -61,7 +61,7 @@ async def read_shared_user(ctx: StepContext, projection: Projection) -> None:
     name = keystone_name_key(adoption.name_of(user)).strip()
     if name != user.metadata.name and _CHILD_NAME.fullmatch(name):
         await projection.get({"kind": KORC_USER, "metadata": {"name": name, "namespace": namespace}})
-    may_have_adopted = adoption.is_nameless(user) or adoption.KEYSTONE_ID in user.metadata.annotations
+    may_have_adopted = legacy.is_nameless(user) or adoption.KEYSTONE_ID in user.metadata.annotations
     if may_have_adopted and (labels := await _claimant(ctx, user.metadata.name)):
         for other in (await ctx.management.list(KORC_USER, namespace, labels=labels))["items"]:
             projection.take(KORC_USER, other)

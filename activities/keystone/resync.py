@@ -25,7 +25,9 @@ async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
         await projection.list(ctx.plane.namespace, {*kinds, proof_kind(ctx.plane)})
         # The id is the same in each attempt, so a repeated activity goes on with its probes.
         question = inquiry.begun(activity.info().scheduled_time.isoformat(), projection.seen)
-        reply = await projection.drive(partial(inquiry.reply, question)) if question.id else Reply()
+        reply = Reply()
+        if question.id:
+            reply = await projection.drive(partial(inquiry.reply, question))
         if not reply.linger:
             await projection.drive(partial(inquiry.closing, reply))
             if question.id:

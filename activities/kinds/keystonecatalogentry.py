@@ -24,9 +24,11 @@ _TYPES = ServiceTypes()
 @implements(kind.PROVISION)
 async def provision_catalog_entry(ctx: StepContext) -> Decision:
     """Probes for the type and the name, claims them, and creates the service and its endpoints."""
-    ref, spec = ctx.inputs.ref, KeystoneCatalogEntrySpec.model_validate(ctx.inputs.order.spec)
+    ref = ctx.inputs.ref
+    spec = KeystoneCatalogEntrySpec.model_validate(ctx.inputs.order.spec)
     names = tuple(_TYPES.get_all_types(spec.service_type))
-    exclusive = ServiceType(ctx.children, spec.service_type, names)
+    may_be_shared = not ctx.options.shared_types.isdisjoint(names)
+    exclusive = None if may_be_shared else ServiceType(ctx.children, spec.service_type, names)
     entry = Entry(
         children=ctx.children,
         type=spec.service_type,
@@ -35,7 +37,7 @@ async def provision_catalog_entry(ctx: StepContext) -> Decision:
         suffixes=SUFFIXES,
         searches_new=True,
     )
-    order = EntryOrder(ref, entry, exclusive if ctx.options.shared_types.isdisjoint(names) else None)
+    order = EntryOrder(ref, entry, exclusive)
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_SERVICE, KORC_ENDPOINT, KORC_REGION, proof_kind(ctx.plane)))
         await projection.get_missing(entry.service)

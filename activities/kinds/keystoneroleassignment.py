@@ -26,19 +26,19 @@ from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
 @implements(kind.ASSIGN)
 async def assign_role(ctx: StepContext) -> Decision:
     """Checks the consent and the references, then imports the role and any group, and binds the role."""
-    if refused := decide.not_allowed(ctx.inputs):
+    if refused := decide.check_consent(ctx.inputs):
         return Decision(verdict=refused)
-    found = await references.targets(ctx)
-    if refused := decide.refusal(ctx.inputs, found):
+    referenced = await references.targets(ctx)
+    if refused := decide.check_order(ctx.inputs, referenced):
         return Decision(verdict=refused)
     children = ctx.children
     listed = {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)}
     member: Membership | GroupMembership
     if group := decide.group_of(ctx.inputs.order.spec, ctx.plane):
-        member = await membership.read_for_group(ctx, group, found)
+        member = await membership.read_for_group(ctx, group, referenced)
         listed |= {KORC_KEYSTONE_GROUP, KORC_DOMAIN}
     else:
-        member = await membership.read(ctx, found)
+        member = await membership.read(ctx, referenced)
     await ctx.record_cluster()
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, listed)
@@ -59,7 +59,10 @@ async def assign_role(ctx: StepContext) -> Decision:
 
 @implements(kind.SPARE_SHARED_ROLE)
 async def spare_shared_role(ctx: StepContext) -> Removing:
-    if ctx.inputs.plane is None or not decide.bound_by_another(ctx.inputs, await references.targets(ctx)):
+    """Detaches the assignment if another order has granted the same role, so that the teardown leaves the role."""
+    if ctx.inputs.plane is None:
+        return Removing()
+    if not decide.granted_by_another(ctx.inputs, await references.targets(ctx)):
         return Removing()
     body = ctx.children.child(KORC_ROLE_ASSIGNMENT, "assignment")
 

@@ -204,7 +204,7 @@ class Desk:
         meta = seen["metadata"]
         async with self._writing:
             await self.cluster.delete(probe["kind"], meta["namespace"], meta["name"], meta["uid"])
-        first = adoption.declared(child, None, child["metadata"]["name"], adopt=self._plain)
+        first = adoption.next_manifest(child, None, child["metadata"]["name"], adopt=self._plain)
         made = await self.wrote(first, labels, sights, available)
         if first["spec"]["resource"]["name"] == child["spec"]["resource"]["name"]:
             return made

@@ -1,1 +1,1 @@
-"""Decides on what a lockout does to an order's children in Keystone."""
+"""Decides what a lockout (`c5c3-orders revoke`) does to an order's children in Keystone."""

@@ -1,4 +1,7 @@
-"""The cutoffs that the Keystone kinds share. Their functions are in `activities/keystone/cutoffs.py`."""
+"""Declares the cutoffs that the Keystone kinds share. A cutoff is one thing that a lockout does to an order.
+
+Their functions are in `activities/keystone/cutoffs.py`.
+"""
 
 from workflows.api import kinds
 from workflows.declaration.steps import Cutoff

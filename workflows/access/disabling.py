@@ -15,7 +15,7 @@ from workflows.api.child import Child
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, done, impossible, pending
-from workflows.children.state import ChildState, Phase
+from workflows.children.state import Phase
 from workflows.keystone import adoption, answers, korc
 from workflows.keystone.child import decide_child, decide_spec, unlatch
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
@@ -30,6 +30,7 @@ _MISSED = "c5c3.io/missed-by-lockout"
 """Annotation of a User or Endpoint: one import has not found its resource."""
 
 _HELPER = "-lockout"
+"""Part of the names of the imports that this module creates."""
 
 
 class Before(StrEnum):
@@ -42,7 +43,10 @@ class Before(StrEnum):
 
 
 def decide_disabled(what: str, child: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
-    """Done once K-ORC has read the resource from Keystone as disabled."""
+    """Disables the child's resource. The result is done once K-ORC has read it from Keystone as disabled.
+
+    what  names the resource in the lockout's report, such as `user nova`
+    """
     if child.deleting:
         return pending(what, f"It is being deleted ({korc.quoted(child)}).")
     if not child.status.id:
@@ -52,14 +56,15 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
     if before is Before.GONE:
         return done(what, "It is gone from Keystone.")
     request = lockout.requested.isoformat()
-    if before is not None and adoption.declares_disabled(child):
-        # A repeated command reads the resource again, because an administrator may have enabled it since.
-        if child.metadata.annotations.get(_READ_FOR) == request:
-            return _once_reported(what, child, children, seen, enabled=False)
-    elif before is Before.ENABLED and not korc.up_to_date(child):
+    is_disabled = adoption.declares_disabled(child)
+    # A repeated command reads the resource again, because an administrator may have enabled it since.
+    was_read = before is not None and child.metadata.annotations.get(_READ_FOR) == request
+    if is_disabled and was_read:
+        return _wait_for_report(what, child, children, seen, enabled=False)
+    if not is_disabled and before is Before.ENABLED and not korc.up_to_date(child):
         # An undo was interrupted. An import could still show the resource as the lockout has left it.
         return pending(what, "It is disabled again.", [_disable(child, before, request, children)])
-    return _after_import(what, child, request, children, seen)
+    return _read_and_disable(what, child, request, children, seen)
 
 
 def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
@@ -70,9 +75,9 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     if korc.vanished(child):
         return _after_404(what, child, children, seen)
 
-    forget = (
-        [patch(reference_to(child), {"metadata": {"annotations": {BEFORE: None, _READ_FOR: None}}})] if before else []
-    )
+    forget: tuple[Write, ...] = ()
+    if before is not None:
+        forget = (patch(reference_to(child), {"metadata": {"annotations": {BEFORE: None, _READ_FOR: None}}}),)
     if before is not Before.ENABLED:
         if adoption.declares_disabled(child):
             return impossible(what, "It stays disabled, because the lockout did not find it enabled.", forget)
@@ -80,15 +85,19 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
 
     if adoption.declares_disabled(child):
         return pending(what, "It is about to be enabled.", [_write(child, children, enabled=True)])
-    enabled = _once_reported(what, child, children, seen, enabled=True)
-    return enabled if enabled.linger else Progress(enabled.accesses, tuple(forget))
+    progress = _wait_for_report(what, child, children, seen, enabled=True)
+    if progress.linger:
+        return progress
+    return Progress(progress.accesses, forget)
 
 
 def recorded(child: Child) -> Before | None:
-    """The child's record. `GONE` counts only for the id that was missing, because K-ORC may have got another since."""
+    """Returns the state that a lockout has recorded on the child, or None if there is no valid record."""
     value, _, missing_id = child.metadata.annotations.get(BEFORE, "").partition(" ")
-    if value not in tuple(Before) or missing_id not in ("", child.status.id):
+    if value not in tuple(Before):
         return None
+    if missing_id and missing_id != child.status.id:
+        return None  # `gone <id>` is about a former resource, and K-ORC has got another since
     return Before(value)
 
 
@@ -102,56 +111,56 @@ def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Prog
     if progress.linger:
         return progress
     suffixes = (_HELPER + answers.PROBE, _HELPER + answers.ANSWER)
-    drop = [
+    deletions = [
         write(Act.DELETE, reference_to(live))
         for live in seen.children.values()
         if live.metadata.name.endswith(suffixes) and children.marks.own(live.metadata) and not live.deleting
     ]
-    return Progress(progress.accesses, (*progress.writes, *drop))
+    return Progress(progress.accesses, (*progress.writes, *deletions))
 
 
-def _after_import(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
-    """Reads the resource from Keystone, and then disables it."""
+def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
+    """Imports the resource to record whether it was enabled, and then disables it."""
     if len(child.status.id) > answers.LONGEST_ID:  # K-ORC cannot import it, so its last report has to do
-        return pending(what, "It is about to be disabled.", [_disable(child, _before(child, child), request, children)])
+        disabling = _disable(child, _state_to_record(child, reported=child), request, children)
+        return pending(what, "It is about to be disabled.", [disabling])
 
     body = _import_of(child, children)
-    probe = seen.of(body)
-    if _is_missing(probe, body, children, seen):
-        return _once_proved_gone(what, child, body, children, seen)
+    if _is_missing(body, children, seen):
+        return _prove_gone(what, child, body, children, seen)
     answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
     if not answer.ready or answer.child is None:
         return pending(what, answer.message, answer.writes)
 
     probe = answer.child
-    age = seen.now - (probe.metadata.creation_timestamp or seen.now)
-    if not korc.up_to_date(probe) and age < korc.JUST:
+    if not korc.up_to_date(probe) and korc.age(probe, seen.now) < korc.RESPONSE_TIME:
         return pending(what, "K-ORC is reading it from Keystone.")  # it reports the id first
     if _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child):
         return _wake_to_disable(what, child, probe, children, seen)
-    writes = [_disable(child, _before(child, probe), request, children), write(Act.DELETE, body)]
+    writes = [_disable(child, _state_to_record(child, reported=probe), request, children), write(Act.DELETE, body)]
     return pending(what, "It is about to be disabled.", writes)
 
 
-def _before(child: Child, reported: Child) -> Before:
-    """The state to record. The first record stands as long as the child is disabled."""
-    first = recorded(child) if adoption.declares_disabled(child) else None
-    return first or _state_in(reported)
+def _state_to_record(child: Child, reported: Child) -> Before:
+    first_record = recorded(child)
+    if first_record is not None and adoption.declares_disabled(child):
+        return first_record  # a repeated command would otherwise record what the lockout itself has done
+    return _state_in(reported)
 
 
-def _is_missing(probe: Child | None, body: Body, children: Manifests, seen: Seen) -> bool:
+def _is_missing(body: Body, children: Manifests, seen: Seen) -> bool:
     """True if the import has found nothing, or if its proof is still there from such a result."""
+    probe = seen.of(body)
     if probe is None:
         return seen.of(_proof_of(body, children)) is not None
     is_current = decide_spec(body, children.marks, seen).ready
     return is_current and korc.read_probe(probe) is korc.Probe.ABSENT
 
 
-def _once_proved_gone(what: str, child: Child, body: Body, children: Manifests, seen: Seen) -> Progress:
-    """The child's spec is not written, because K-ORC could then adopt another resource.
+def _prove_gone(what: str, child: Child, body: Body, children: Manifests, seen: Seen) -> Progress:
+    """Records the resource as gone once two imports have missed it, each followed by a proof that Keystone answers.
 
-    An outage can end between the import and its proof, and the access would stay for good. So the resource has to be
-    missed twice. The first proof then precedes the second import.
+    The child's spec is not written, because K-ORC could then adopt another resource.
     """
     message = "Keystone does not find it, or a gateway answers in its place"
     proof = _proof_of(body, children)
@@ -159,6 +168,7 @@ def _once_proved_gone(what: str, child: Child, body: Body, children: Manifests, 
     if not state.ready:
         return pending(what, state.message, state.writes)
     if _MISSED not in child.metadata.annotations:
+        # An outage may have ended between the import and its proof, and the access would then stay for good.
         again = [write(Act.DELETE, body), write(Act.DELETE, proof), annotate(reference_to(child), _MISSED, "true")]
         return pending(what, message, again)
     record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
@@ -166,7 +176,10 @@ def _once_proved_gone(what: str, child: Child, body: Body, children: Manifests, 
 
 
 def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests, seen: Seen) -> Progress:
-    """The child is disabled already, and Keystone has the resource enabled. No change of the spec would wake K-ORC."""
+    """Wakes K-ORC for a resource that is enabled in Keystone although its child is disabled.
+
+    The child is unlatched, because its spec has nothing left to change.
+    """
     if not korc.idle(child):
         state = decide_child(reference_to(child), children.marks, seen)
         return pending(what, f"K-ORC has yet to disable it ({korc.quoted(child)}).", state.writes)
@@ -174,38 +187,35 @@ def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests,
     return pending(what, "K-ORC is about to disable it.", writes)
 
 
-def _once_reported(what: str, child: Child, children: Manifests, seen: Seen, *, enabled: bool) -> Progress:
-    """Another change may still be pending, such as a password whose Secret is lost. That does not count."""
+def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *, enabled: bool) -> Progress:
+    """Waits until K-ORC reports this value of `enabled`."""
+    # The child need not be up to date: another change may be pending, such as a password whose Secret is lost.
     if korc.is_reported(child) and child.status.resource.get("enabled") is enabled:
         return done(what)
     if korc.vanished(child):
         return _after_404(what, child, children, seen)
     state = decide_child(reference_to(child), children.marks, seen)
     verb = "enable" if enabled else "disable"
-    if _is_refused(child, state):
+    if state.phase is Phase.FAILED and not korc.may_recover(child):
         return impossible(what, f"Keystone refuses to {verb} it ({korc.quoted(child)}).")
     return pending(what, f"K-ORC has yet to {verb} it ({korc.quoted(child)}).", state.writes)
 
 
 def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
-    """K-ORC has stopped after a 404, which a gateway may have sent. It is woken if an import finds the resource."""
+    """Checks a 404 on which K-ORC has stopped, which a gateway may have sent. Wakes K-ORC if the resource exists."""
     body = _import_of(child, children)
-    if _is_missing(seen.of(body), body, children, seen):
-        return _once_proved_gone(what, child, body, children, seen)
+    if _is_missing(body, children, seen):
+        return _prove_gone(what, child, body, children, seen)
     answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
     if not answer.ready:
         return pending(what, answer.message, answer.writes)
     return pending(what, "K-ORC reads it again.", [unlatch(child, seen.now), write(Act.DELETE, body)])
 
 
-def _is_refused(child: Child, state: ChildState) -> bool:
-    return state.phase is Phase.FAILED and not korc.temporary(child)
-
-
 def _state_in(reported: Child) -> Before:
-    """The state in K-ORC's report on an import or a child. K-ORC cannot report a resource with a long description."""
+    """Returns the state in K-ORC's report on an import or a child."""
     if "enabled" not in reported.status.resource:
-        return Before.UNKNOWN
+        return Before.UNKNOWN  # K-ORC cannot report a resource with a long description
     return Before.ENABLED if reported.status.resource["enabled"] else Before.DISABLED
 
 
@@ -214,7 +224,7 @@ def _disable(child: Child, before: Before, request: str, children: Manifests) ->
 
 
 def _write(child: Child, children: Manifests, *, enabled: bool, annotations: Body | None = None) -> Write:
-    """Also renews the login, because that of a frozen order's child may be out of date."""
+    """Sets `enabled` in the child's spec, and renews its login, which may be out of date if the order is frozen."""
     change = {
         "metadata": {"annotations": {**(annotations or {}), _MISSED: None}},
         "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {"enabled": enabled}},

@@ -13,9 +13,10 @@ from workflows.reconcile.observed import Seen
 
 
 def decide_endpoints(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+    """Disables each of the order's endpoints, or enables it again for an undo."""
     parts = []
     for endpoint in sorted(seen.of_kind(KORC_ENDPOINT), key=lambda child: child.metadata.name):
-        if not children.marks.sweeps(KORC_ENDPOINT, endpoint.metadata) or not _has_row(endpoint):
+        if not children.marks.sweeps(KORC_ENDPOINT, endpoint.metadata) or not _has_resource(endpoint):
             continue
         resource = endpoint.spec["resource"]
         what = f"{resource['interface']} endpoint {resource['url']}"
@@ -26,8 +27,8 @@ def decide_endpoints(children: Manifests, lockout: Lockout, seen: Seen) -> Progr
     return disabling.without_helpers(together(parts), children, seen)
 
 
-def _has_row(endpoint: Child) -> bool:
+def _has_resource(endpoint: Child) -> bool:
     """True for a managed child whose endpoint exists, or may still be made."""
     if adoption.is_kept(endpoint):  # an import, or a child that has handed its endpoint to another
         return False
-    return bool(endpoint.status.id) or korc.temporary(endpoint)
+    return bool(endpoint.status.id) or korc.may_recover(endpoint)

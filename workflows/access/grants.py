@@ -12,7 +12,7 @@ from workflows.children.manifests import Manifests, revoking_all
 from workflows.children.progress import Progress, done, of_removal, pending
 from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.overlap import CREDENTIAL, VALUE
-from workflows.keystone import adoption, revocation
+from workflows.keystone import adoption, korc, revocation
 from workflows.keystone.declared import ASSIGNMENTS, PROOFS, SECRETS
 from workflows.logins.credentials import decide_revocations
 from workflows.reconcile.observed import Seen
@@ -29,6 +29,7 @@ _RESTRICTED = (
 
 
 def decide_roles(children: Manifests, seen: Seen) -> Progress:
+    """Deletes the order's role assignments on projects."""
     if _user_is_in_doubt(seen):
         return pending(_roles(seen), _IN_DOUBT)
 
@@ -43,36 +44,41 @@ def decide_roles(children: Manifests, seen: Seen) -> Progress:
         return not name.startswith(children.name(_ASSIGNMENT)) or name.startswith(on_other_scopes)
 
     removing = decide_removal((ASSIGNMENTS, *PROOFS), children.marks, children.plane, seen, keeps)
-    if not (_role_names(seen) or removing.left):
-        return Progress(writes=removing.writes)
+    if not _role_names(seen) and not removing.left:
+        return Progress(writes=removing.writes)  # the order has no roles, so there is nothing to report
     return of_removal(_roles(seen), removing)
 
 
 def _user_is_in_doubt(seen: Seen) -> bool:
-    """A revocation takes a missing user for proof. But the lockout's write to the user may have met a gateway's 404."""
+    """True while K-ORC reports the user as gone, which may be a gateway's 404 to the lockout's own write.
+
+    A revocation must wait then, because it takes a missing user for proof that the access is gone.
+    """
     users = (user for user in seen.of_kind(KORC_USER) if not adoption.is_kept(user))
     return any(map(disabling.is_in_doubt, users))
 
 
 def _roles(seen: Seen) -> str:
     names = _role_names(seen)
-    return f"role {names[0]}" if len(names) == 1 else f"roles {', '.join(names)}".strip()
+    if len(names) == 1:
+        return f"role {names[0]}"
+    return f"roles {', '.join(names)}".strip()
 
 
 def _role_names(seen: Seen) -> list[str]:
-    """The order's imports of roles stay during a lockout. A probe imports by id."""
-    filters = ((role.spec.get("import") or {}).get("filter") or {} for role in seen.of_kind(KORC_ROLE))
-    return sorted(each["name"] for each in filters if "name" in each)
+    """Returns the names of the order's roles, from their imports, which stay during a lockout."""
+    filters = map(korc.import_filter, seen.of_kind(KORC_ROLE))
+    return sorted(filter_["name"] for filter_ in filters if "name" in filter_)  # a probe imports by id
 
 
 def decide_request(children: Manifests, seen: Seen) -> Progress:
-    """Precedes the credentials. With this record, the order does not take their deletion for a loss."""
+    """Marks all credentials as revoked before they are deleted, so that the order does not report them as lost."""
     login = children.own(SECRET, revocation.LOGIN, seen)
     return Progress(writes=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)))
 
 
 def decide_credentials(children: Manifests, seen: Seen) -> Progress:
-    """Nothing is reported for an order that has never had an application credential."""
+    """Deletes the order's application credentials. Reports nothing for an order that has never had one."""
     login = children.own(SECRET, revocation.LOGIN, seen)
     credentials = children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)
     if login is None and not credentials and not revocation.revocations(children.marks, seen):
@@ -87,7 +93,10 @@ def decide_credentials(children: Manifests, seen: Seen) -> Progress:
 
 
 def decide_secrets(children: Manifests, seen: Seen) -> Removing:
-    """Follows the credentials. An order that has lost its status would make generation 1 again with the same secret."""
+    """Deletes the Secrets of the credentials, once those are gone.
+
+    Otherwise an order that has lost its status would create generation 1 again with the same secret.
+    """
 
     def keeps(name: str) -> bool:
         return not name.startswith(children.name(VALUE))

@@ -26,6 +26,7 @@ _MADE_BY = "c5c3.io/made-by-undo"
 
 
 def decide_user(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+    """Disables the order's user. For an undo, gives it a new password and enables it again."""
     return disabling.without_helpers(_decide(children, lockout, seen), children, seen)
 
 
@@ -43,44 +44,46 @@ def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     if user.deleting:
         return Progress()
     was_locked_out = disabling.recorded(user) not in (None, Before.GONE) and not korc.vanished(user)
-    if was_locked_out and (replacing := _new_password(what, user, children, lockout, seen)):
-        return replacing
-    return disabling.decide_enabled(what, user, children, seen)
+    replacing = _replace_password(what, user, children, lockout, seen) if was_locked_out else None
+    return replacing or disabling.decide_enabled(what, user, children, seen)
 
 
 def _gives_access(user: Child, seen: Seen) -> bool:
     """False for a foreign user, and for one whose password was never delivered."""
-    if adoption.is_kept(user) or adoption.is_anothers(user, seen.ids):
+    if adoption.is_kept(user) or adoption.has_adopted_foreign(user, seen.ids):
         return False
-    never_made = not user.status.id and not korc.temporary(user)
-    return not (never_made or adoption.is_interim(user))
+    if adoption.is_interim(user):
+        return False
+    return bool(user.status.id) or korc.may_recover(user)  # without an id, K-ORC may still create it
 
 
 def _is_admin(user: Child, children: Manifests, seen: Seen) -> bool:
-    """The plane may have been given an order's user as its admin after that was made."""
+    """True if the order's user is the plane's admin, which the plane may have been changed to after the order."""
     plane = children.plane
     if keystone_name_key(adoption.name_of(user)) != keystone_name_key(plane.admin_user):
         return False
     domain = children.own(KORC_DOMAIN, "domain", seen)
     if domain is None or user.spec["resource"].get("domainRef") != domain.metadata.name:
-        return True
+        return True  # the user has no domain of its own, so it is in the admin's
     return keystone_name_key(domain.spec["import"]["filter"]["name"]) == keystone_name_key(plane.admin_domain)
 
 
-def _new_password(what: str, user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress | None:
-    """The next step towards a password that was never delivered. None once Keystone has it."""
+def _replace_password(what: str, user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress | None:
+    """Takes the next step to give the user a password that was never delivered. Returns None once Keystone has it."""
     secrets = children.generations(SECRET, passwords.STEM, seen)
     current = passwords.generation_of(user)
     request = lockout.since.isoformat()
-    made = [number for number, secret in secrets.items() if secret.metadata.annotations.get(_MADE_BY) == request]
+    made_by_undo = [
+        number for number, secret in secrets.items() if secret.metadata.annotations.get(_MADE_BY) == request
+    ]
     message = "Its password is replaced first."
 
-    if not made:
+    if not made_by_undo:
         number = max(current, *secrets, 0) + 1
         secret = children.child(SECRET, f"{passwords.STEM}{number}", {_MADE_BY: request})
         return pending(what, message, [write(Act.CREATE, secret)])
 
-    number = max(made)
+    number = max(made_by_undo)
     if not passwords.applied_password(user):  # K-ORC would only record the new password
         state = decide_child(reference_to(user), children.marks, seen)
         return pending(what, f"K-ORC has not reported its password yet ({korc.quoted(user)}).", state.writes)

@@ -5,15 +5,12 @@ Service by name and type. It adopts a match, and later deletes it together with 
 only the order's own resource:
 
 - A Project is created with a tag that has the order's uid.
-- A User or Service is created under an interim name with the order's uid, which no order may ask for. The child gets
-  its real name once it has an id, and in the same write an annotation with that id.
+- A User or Service is created under an **interim name** with the order's uid, which no order may ask for. The child
+  gets its real name once it has an id, and in the same write an annotation with that id.
 
-A nameless child was begun by an earlier release. K-ORC uses the object's name for it, which another order may have
-asked for. It gets the interim name while it has no id, and its real name only if no other child reports that id.
-
-Children of the first release, and of CobaltCore, have neither tag nor annotation. They are compared with
-the id in the order's status, and a different id may be a foreign resource. An order with `adopt` accepts any resource
-of the name, so its children are named from the start.
+Children of the first release, and of CobaltCore, have neither tag nor annotation. They are compared with the id in the
+order's status, and a different id may be a foreign resource. An order with `adopt` accepts any resource of the name, so
+its children are named from the start. `workflows.keystone.legacy` handles the children that declare no name at all.
 """
 
 from __future__ import annotations
@@ -24,7 +21,7 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
 from workflows.keystone import korc
-from workflows.reconcile.observed import Seen
+from workflows.keystone.korc import declared_resource
 
 BY_NAME = {KORC_PROJECT: ("name", "domainRef"), KORC_USER: ("name", "domainRef"), KORC_SERVICE: ("type", "name")}
 """The kinds that K-ORC adopts and deletes by name, with the fields by which it searches."""
@@ -36,10 +33,7 @@ KEYSTONE_ID = "c5c3.io/keystone-id"
 """Annotation of a User or Service: the id in Keystone of the resource that got the child's name."""
 
 INTERIM = "c5c3-new-"
-"""The prefix of interim names. The uid follows it, but a restore changes the order's uid."""
-
-SHARED = "c5c3.io/shared-user"
-"""Annotation of a User that was found to report the same id as another order's."""
+"""The prefix of interim names. Code tests for the prefix alone, because a restore changes the uid that follows it."""
 
 ADOPTS = "c5c3.io/adopts"
 """Annotation of a Service: the order's `adopt`. A removal needs it after the block has left the spec."""
@@ -50,8 +44,11 @@ Ids = Mapping[Kind, str]
 """The Keystone ids in the order's status, by the kind of their child."""
 
 
-def declared(wanted: Mapping[str, Any], live: Child | None, uid: str, *, adopt: bool) -> dict[str, Any]:
-    """The manifest to write now, which depends on how far K-ORC has got.
+# -- the manifest -----------------------------------------------------------------------------------------------------
+
+
+def next_manifest(wanted: Mapping[str, Any], live: Child | None, uid: str, *, adopt: bool) -> dict[str, Any]:
+    """Returns the manifest to write now: `wanted` with the tag, or with the interim name until the resource exists.
 
     uid    the order's uid
     adopt  the order adopts an existing resource of the name
@@ -64,18 +61,20 @@ def declared(wanted: Mapping[str, Any], live: Child | None, uid: str, *, adopt: 
 
     has_recorded_adopt = live is not None and ADOPTS in live.metadata.annotations
     if wanted["kind"] == KORC_SERVICE and (adopt or has_recorded_adopt):
+        # The teardown reads this annotation. Once it is there, it also follows a change of `adopt` to false.
         annotations[ADOPTS] = "true" if adopt else "false"
 
     if wanted["kind"] == KORC_PROJECT:
+        # The tag keeps K-ORC's search from matching a foreign project, so a project has its real name at once.
         if tags := _project_tags(live, uid):
             resource["tags"] = tags
     elif adopt or _may_have_real_name(live):
+        # The real name from `wanted` stays. The recorded id later shows whether K-ORC has adopted another resource.
         if keystone_id := _id_to_record(live):
             annotations[KEYSTONE_ID] = keystone_id
-    elif interim_name := _interim_name(live, uid):
-        resource["name"] = interim_name
     else:
-        del resource["name"]
+        # The resource does not exist yet, and K-ORC would adopt a foreign one that has the real name.
+        resource["name"] = _interim_name(live, uid)
 
     meta = wanted["metadata"]
     if annotations:
@@ -84,32 +83,29 @@ def declared(wanted: Mapping[str, Any], live: Child | None, uid: str, *, adopt: 
 
 
 def _project_tags(live: Child | None, uid: str) -> list[str]:
-    """A new Project gets the order's tag. An existing one keeps its tags."""
+    """Returns the order's tag for a new Project, and the present tags for an existing one."""
     if live is None:
         return [f"{_TAG}{uid}"]
-    return _resource(live).get("tags") or []
+    return declared_resource(live).get("tags") or []
 
 
 def _may_have_real_name(live: Child | None) -> bool:
-    """True once K-ORC has made the resource. Before that, the real name could match a foreign resource."""
+    """True once K-ORC has created the resource. Before that, the real name could match a foreign resource."""
     if live is None:
         return False
     if not is_interim(live):
-        return True
+        return True  # it has its real name already
     return bool(live.status.id) and korc.available(live)
 
 
-def _interim_name(live: Child | None, uid: str) -> str | None:
-    """The name until the resource exists. None for a nameless child that has a resource, which stays nameless."""
-    if live is not None and not is_nameless(live):
-        return name_of(live)
-    if live is not None and live.status.id:
-        return None
+def _interim_name(live: Child | None, uid: str) -> str:
+    if live is not None and declares_name(live):
+        return name_of(live)  # K-ORC may have used it already, and a restore may have changed the uid since
     return f"{INTERIM}{uid}"
 
 
 def _id_to_record(live: Child | None) -> str:
-    """The write that gives the real name records the id, and later writes keep it."""
+    """Returns the value of `KEYSTONE_ID`. The write that gives the real name sets it, and later writes keep it."""
     if live is None:
         return ""
     if not is_interim(live) and KEYSTONE_ID not in live.metadata.annotations:
@@ -117,43 +113,82 @@ def _id_to_record(live: Child | None) -> str:
     return live.status.id or live.metadata.annotations.get(KEYSTONE_ID, "")
 
 
-def declares_disabled(child: Child) -> bool:
-    return _resource(child).get("enabled") is False
+# -- the name ---------------------------------------------------------------------------------------------------------
+
+
+def name_of(child: Child) -> str:
+    """Returns the name that K-ORC gives to the resource of a managed child."""
+    return str(declared_resource(child).get("name") or child.metadata.name)
+
+
+def declares_name(child: Child) -> bool:
+    return "name" in declared_resource(child)
+
+
+def is_interim(child: Child) -> bool:
+    """True if a User or Service does not declare its real name yet."""
+    return not declares_name(child) or name_of(child).startswith(INTERIM)
+
+
+def _is_interim_name(name: str, child: Child) -> bool:
+    """True for a name that the child's resource can have in Keystone before it gets its real one."""
+    return name.startswith(INTERIM) or name == child.metadata.name
+
+
+def awaits_real_name(child: Child) -> bool:
+    """True if the resource of a User or Service exists, and the child does not declare its real name yet."""
+    return child.kind != KORC_PROJECT and is_interim(child) and bool(child.status.id)
+
+
+def never_named(child: Child) -> bool:
+    """True if nobody can be using the child's resource, because it does not exist or still has its interim name."""
+    if not child.status.id:
+        return finds_only_own(child) or not declares_name(child)
+    if child.kind == KORC_PROJECT:
+        return False  # a project has its real name from the start
+    return _is_interim_name(str(child.status.resource.get("name")), child)
 
 
 def renamed_to(child: Child, wanted: Mapping[str, Any], probe: Child) -> str:
-    """The name that the probe has found, unless the product has given it or is about to."""
+    """Returns the name that somebody else has given the resource in Keystone, or an empty string."""
     name = str(probe.status.resource.get("name") or "")
-    ours = (name_of(child), wanted["spec"]["resource"].get("name", ""))
-    return "" if name.strip() in map(str.strip, ours) or is_interim_name(name, child) else name
+    present_name = name_of(child)
+    next_name = wanted["spec"]["resource"].get("name", "")
+    if name.strip() in (present_name.strip(), next_name.strip()) or _is_interim_name(name, child):
+        return ""
+    return name
+
+
+def begun_by_another(child: Child, uid: str) -> bool:
+    """True if the child has the interim name of an order with another uid."""
+    name = name_of(child)
+    return name.startswith(INTERIM) and name != f"{INTERIM}{uid}"
+
+
+# -- the owner --------------------------------------------------------------------------------------------------------
 
 
 def other_identity(child: Child, wanted: Mapping[str, Any], ids: Ids) -> str:
-    """Describes the resource for which an earlier order of this name has made the child, if it is not the wanted one.
+    """Describes the child's resource if an earlier order of this name created it with another name or type.
 
-    A child whose id is in the order's status is this order's. A difference is then an edit of the child, or a change
-    that the kind allows.
+    An example is `the user 'nova'`. The result is empty if the child is for the wanted resource.
     """
     if child.status.id and child.status.id == ids.get(child.kind):
-        return ""
-    live = _resource(child)
+        return ""  # it is this order's, so a difference is an edit of the child, or a change that the kind allows
+    live_type = declared_resource(child).get("type")
     resource = wanted["spec"]["resource"]
-    if live.get("type") != resource.get("type"):
-        return f"a service of type {live.get('type')!r}"
+    if live_type != resource.get("type"):
+        return f"a service of type {live_type!r}"
     if not is_interim(child) and name_of(child) != resource["name"]:
         return f"the {child.kind.kind.lower()} {name_of(child)!r}"
     return ""
 
 
-def begun_by_another(child: Child, uid: str) -> bool:
-    """True if the child has the interim name of an order with another uid."""
-    return name_of(child).startswith(INTERIM) and name_of(child) != f"{INTERIM}{uid}"
-
-
-def only_ours(child: Child) -> bool:
-    """True if K-ORC can find nothing but the order's own resource for the child."""
+def finds_only_own(child: Child) -> bool:
+    """True if K-ORC's search for the child can match nothing but the order's own resource."""
     if child.kind == KORC_PROJECT:
-        return any(map(is_tag, _resource(child).get("tags") or ()))
+        tags = declared_resource(child).get("tags") or ()
+        return any(is_tag(tag) for tag in tags)
     return child.kind in BY_NAME and name_of(child).startswith(INTERIM)
 
 
@@ -162,82 +197,58 @@ def is_tag(tag: object) -> bool:
     return str(tag).startswith(_TAG)
 
 
-def gets_name(child: Child) -> bool:
-    """True if the child's resource exists and has yet to get its name."""
-    return child.kind != KORC_PROJECT and is_interim(child) and bool(child.status.id)
-
-
-def never_named(child: Child) -> bool:
-    """True if the child cannot be in use: it has no resource, or the resource still has its interim name."""
-    if not child.status.id:
-        return only_ours(child) or is_nameless(child)
-    return child.kind != KORC_PROJECT and is_interim_name(str(child.status.resource.get("name")), child)
-
-
-def is_shared(child: Child, seen: Seen) -> bool:
-    """True if another managed child has the same resource. One that has only adopted it so far does not count."""
-    others = (other for other in seen.of_kind(child.kind) if other.metadata.uid != child.metadata.uid)
-    owners = (other for other in others if not (is_kept(other) or is_interim(other)))
-    return bool(child.status.id) and any(other.status.id == child.status.id for other in owners)
-
-
 def known_id(child: Child, ids: Ids) -> str:
-    """The id in Keystone of the resource that the order made, as far as it is known."""
+    """Returns the Keystone id of the resource that the order created, or an empty string if it is not recorded."""
     return child.metadata.annotations.get(KEYSTONE_ID) or ids.get(child.kind, "")
 
 
-def is_anothers(child: Child, ids: Ids) -> bool:
+def has_adopted_foreign(child: Child, ids: Ids) -> bool:
     """True if K-ORC has adopted a resource other than the one that the order created."""
-    if child.kind not in BY_NAME or not _managed(child) or not child.status.id or only_ours(child):
+    if not child.status.id or not _can_adopt_foreign(child):
         return False
-    known = known_id(child, ids)
-    return bool(known) and known != child.status.id
-
-
-def reported_id(child: Child | None, wanted: Mapping[str, Any], ids: Ids) -> str:
-    """The id for the order's status. The previous id stays while K-ORC reports no id or a foreign one."""
-    if child is None:
-        return ""
-    if _managed(child) and "resource" in wanted["spec"] and other_identity(child, wanted, ids):
-        return ""
-    kept = _managed(child) and (not child.status.id or is_anothers(child, ids))
-    return ids.get(child.kind, "") if kept else child.status.id
+    own_id = known_id(child, ids)
+    return bool(own_id) and own_id != child.status.id
 
 
 def deletable(child: Child, ids: Ids) -> bool:
     """True if K-ORC deletes nothing but the order's own resource together with the child."""
-    if child.kind not in BY_NAME or not _managed(child) or only_ours(child):
+    if not _can_adopt_foreign(child):
         return True
-    return bool(child.status.id) and not is_anothers(child, ids)
+    if not child.status.id:
+        return False  # K-ORC would delete whatever has the name
+    return not has_adopted_foreign(child, ids)
 
 
-def _managed(child: Child) -> bool:
+def _can_adopt_foreign(child: Child) -> bool:
+    return child.kind in BY_NAME and is_managed(child) and not finds_only_own(child)
+
+
+def reported_id(child: Child | None, wanted: Mapping[str, Any], ids: Ids) -> str:
+    """Returns the Keystone id for the order's status."""
+    if child is None:
+        return ""
+    if not is_managed(child):
+        return child.status.id
+    if "resource" in wanted["spec"] and other_identity(child, wanted, ids):
+        return ""
+    if not child.status.id or has_adopted_foreign(child, ids):
+        return ids.get(child.kind, "")  # the previous id stays, because it identifies the order's own resource
+    return child.status.id
+
+
+# -- the policy -------------------------------------------------------------------------------------------------------
+
+
+def is_managed(child: Child) -> bool:
+    """True if K-ORC creates and updates the child's resource, and False for an import."""
     return bool(child.spec.get("managementPolicy", "managed") == "managed")
 
 
 def is_kept(child: Child) -> bool:
     """True if the resource stays in Keystone when the child is deleted."""
-    return not _managed(child) or (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
+    options = child.spec.get("managedOptions") or {}
+    return not is_managed(child) or options.get("onDelete") == "detach"
 
 
-def name_of(child: Child) -> str:
-    """The name that K-ORC gives to the resource of a managed child."""
-    return str(_resource(child).get("name") or child.metadata.name)
-
-
-def is_nameless(child: Child) -> bool:
-    return "name" not in _resource(child)
-
-
-def is_interim(child: Child) -> bool:
-    """True if a User or Service does not declare its real name yet."""
-    return is_nameless(child) or name_of(child).startswith(INTERIM)
-
-
-def is_interim_name(name: str, child: Child) -> bool:
-    """True for a name that the child's resource can have in Keystone before it gets its real one."""
-    return name.startswith(INTERIM) or name == child.metadata.name
-
-
-def _resource(child: Child | None) -> dict[str, Any]:
-    return (child.spec.get("resource") or {}) if child else {}
+def declares_disabled(child: Child) -> bool:
+    return declared_resource(child).get("enabled") is False

@@ -21,30 +21,46 @@ UNSERVED = (
 def decide_binding(
     imported: Body, assigned: Body, assignment: ChildState, marks: Marks, seen: Seen
 ) -> list[ChildState]:
-    """The state of the import, and `assignment` unless the import forbids its writes. Every message names the role."""
+    """Returns the states of the role's import and of its assignment. Every message names the role.
+
+    imported    the manifest of the role's import
+    assigned    the manifest of the RoleAssignment
+    assignment  the state of the RoleAssignment, which is left out while it must not be written
+    """
     role = decide_child(imported, marks, seen)
     if role.child is not None and korc.stalled(role.child, seen.now):
         hint = "(K-ORC has not found it for minutes, so it may not exist in Keystone)"
         role = replace(role, message=f"{role.message} {hint}")
-    lost = repeat_if_lost(role, imported, assigned, marks, seen)
-    # A foreign import could resolve to any role.
-    states = [lost or role] if lost or role.phase is Phase.REFUSED else [role, assignment]
+
+    if repeating := repeat_if_lost(role, imported, assigned, marks, seen):
+        states = [repeating]
+    elif role.phase is Phase.REFUSED:
+        states = [role]  # a foreign import could resolve to any role
+    else:
+        states = [role, assignment]
     name = imported["spec"]["import"]["filter"]["name"]
-    return [replace(each, message=f"Role {name!r}: {each.message}") for each in states]
+    return [replace(state, message=f"Role {name!r}: {state.message}") for state in states]
 
 
 def repeat_if_lost(state: ChildState, imported: Body, assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
     """Recreates the import of a resource that was deleted in Keystone, because K-ORC does not search for it again.
 
-    The assignment is deleted first and recreated last, because K-ORC holds an import while an assignment refers to it.
+    `state` is the state of that import. Returns None if the import has not lost its resource.
     """
-    bound = seen.of(assigned)
-    if state.child is None or (bound is not None and not marks.own(bound.metadata)):
+    if state.child is None:
         return None
-    if state.child.deleting and bound is None:
-        return state
+    assignment = seen.of(assigned)
+    if assignment is not None and not marks.own(assignment.metadata):
+        return None
+    if state.child.deleting and assignment is None:
+        return state  # a new assignment would block the deletion of the import
     if state.phase is not Phase.FAILED or not korc.vanished(state.child):
         return None
-    first = imported if bound is None else assigned
-    writes = () if bound is not None and bound.deleting else (write(Act.DELETE, first),)
-    return replace(state, message=f"{state.message} (the import is about to be repeated)", writes=writes)
+
+    # The assignment is deleted first, because K-ORC holds an import while an assignment refers to it.
+    writes = []
+    if assignment is None:
+        writes.append(write(Act.DELETE, imported))
+    elif not assignment.deleting:
+        writes.append(write(Act.DELETE, assigned))
+    return replace(state, message=f"{state.message} (the import is about to be repeated)", writes=tuple(writes))

@@ -48,10 +48,10 @@ class Suffixes(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Entry:
-    """The children of one service. Keystone admits duplicates, so type and name are claimed together.
+    """Builds the children of one service in the catalog.
 
     adopt         the order takes over an existing service and its endpoints
-    searches_new  every new endpoint follows a search for a foreign one, not only an endpoint that moves
+    searches_new  Keystone is searched for a foreign endpoint before any is created. Otherwise only before a move
     """
 
     children: Manifests
@@ -76,44 +76,50 @@ class Entry:
 
     @property
     def claim(self) -> str:
+        """Returns the name of the Lease that claims type and name together, because Keystone admits duplicates."""
         return claim_name(self.children.plane.key, "Service", self.type, self.name, exact=True)
 
     @property
     def folded_claim(self) -> str:
-        """The Lease by which earlier releases claimed all spellings of the name."""
+        """Returns the Lease by which earlier releases claimed all spellings (`workflows.keystone.legacy`)."""
         return claim_name(self.children.plane.key, "Service", self.type, self.name)
 
     def endpoint(self, declared: Endpoint) -> dict[str, Any]:
-        """The plain child."""
+        """Returns the manifest of the plain child, which names no region."""
         return self._endpoint(declared, self.suffixes.plain)
 
     def regional_endpoint(self, declared: Endpoint) -> dict[str, Any]:
         return self._endpoint(declared, self.suffixes.regional, regionRef=self.children.name("region"))
 
     def current(self, declared: Endpoint, seen: Seen) -> dict[str, Any]:
-        """The child that is kept as declared: the regional one, unless only the plain one exists or can exist."""
+        """Returns the manifest of the child that serves this endpoint now, which is the regional one if possible."""
         regional = self.regional_endpoint(declared)
         if KORC_REGION in seen.unserved:
-            # A regional child outlasts a downgrade. A plain one beside it would adopt the same endpoint.
-            return self._endpoint(declared, self.suffixes.regional) if seen.of(regional) else self.endpoint(declared)
+            if seen.of(regional) is None:
+                return self.endpoint(declared)
+            # A regional child outlasts a downgrade of K-ORC. A plain one beside it would adopt the same endpoint.
+            return self._endpoint(declared, self.suffixes.regional)
         if seen.of(regional) is None and self.own(self.endpoint(declared), seen):
-            return self.endpoint(declared)
+            return self.endpoint(declared)  # it has yet to move
         return regional
 
     def own(self, body: Body, seen: Seen) -> Child | None:
-        """The live child, unless it is missing or foreign."""
+        """Returns the live child for this manifest, or None if it is missing or foreign."""
         live = seen.of(body)
-        return live if live is not None and self.children.marks.own(live.metadata) else None
+        if live is None or not self.children.marks.own(live.metadata):
+            return None
+        return live
 
     def endpoint_id(self, declared: Endpoint, seen: Seen) -> str:
-        """The id for the status. The plain child's id stands until the regional child has one."""
+        """Returns the endpoint's Keystone id: that of the regional child, or until it has one, of the plain child."""
         for body in (self.regional_endpoint(declared), self.endpoint(declared)):
-            if (live := self.own(body, seen)) and live.status.id:
+            live = self.own(body, seen)
+            if live is not None and live.status.id:
                 return live.status.id
         return ""
 
     def read_by_name(self, seen: Seen) -> list[Body]:
-        """The children to read after the lists by label, which miss foreign objects and some of CobaltCore's."""
+        """Returns the children to read by name, because a list by label misses foreign ones and some of CobaltCore."""
         if KORC_REGION in seen.unserved:
             return [self.current(declared, seen) for declared in self.endpoints]
         bodies: list[Body] = [self.region]
@@ -125,7 +131,7 @@ class Entry:
         return bodies
 
     def probed(self, *, remedy: str, recreate: str) -> Probed:
-        """The Service behind its probe. `Wording` describes the two sentences."""
+        """Describes the Service, its probe and its claim for `decide_probed`. `Wording` explains the two arguments."""
         named = f"service {self.name!r} of type {self.type!r}"
         return Probed(
             child=self.service,
@@ -145,19 +151,26 @@ class Entry:
 
 
 def decide_endpoints(entry: Entry, service: ChildState, seen: Seen, check: ChildState = _READY) -> list[ChildState]:
-    """The states of the region and of the endpoints. `check` has to pass before an endpoint is created."""
+    """Returns the states of the region's import and of the endpoints.
+
+    service  the state of the Service
+    check    a check of the caller that must be READY before an endpoint is created
+    """
     live = entry.own(entry.service, seen)
     # Clients find a service by its type, so it gets endpoints only after its name has proved free.
     if live is None or adoption.is_interim(live) or service.phase in (Phase.REFUSED, Phase.COLLISION):
         return []
-    states = _region(entry, seen)
+
+    states = _region_states(entry, seen)
     may_create = service.ready and all(state.ready for state in states)
     if may_create and any(_is_new(entry, declared, seen) for declared in entry.endpoints):
-        checks = [check, endpoints.decide_unused(_searched(entry, seen), entry.children, seen)]
-        states += [each for each in checks if not each.ready]
-        may_create = all(each.ready for each in checks)
+        unused = endpoints.decide_unused(_searched_first(entry, seen), entry.children, seen)
+        obstacles = [state for state in (check, unused) if not state.ready]
+        states += obstacles
+        may_create = not obstacles
+
     for declared in entry.endpoints:
-        if may_create or not _is_new(entry, declared, seen):
+        if may_create or not _is_new(entry, declared, seen):  # an existing endpoint is always kept up to date
             states.append(_move(entry, declared, seen) or _current_state(entry, declared, seen))
         if handover := _hand_over(entry, declared, seen):
             states.append(handover)
@@ -165,8 +178,8 @@ def decide_endpoints(entry: Entry, service: ChildState, seen: Seen, check: Child
 
 
 def kept_endpoints(entry: Entry, seen: Seen) -> set[str]:
-    """The names of the endpoints' children and imports that stay now. A sweep removes the others."""
-    names = endpoints.searches_of(_searched(entry, seen), entry.children)
+    """Returns the names of the Endpoint children and imports that are still needed. The caller deletes the others."""
+    names = endpoints.searches_of(_searched_first(entry, seen), entry.children)
     for declared in entry.endpoints:
         current = entry.current(declared, seen)["metadata"]["name"]
         names |= {current, current + answers.PROBE}
@@ -179,23 +192,29 @@ def kept_endpoints(entry: Entry, seen: Seen) -> set[str]:
 def decide_condition(
     entry: Entry, states: Sequence[ChildState], swept: Removing, seen: Seen, type_: str, reasons: Mapping[Phase, str]
 ) -> Decision:
-    """The condition and the next writes, from the states of the service and its endpoints and from their sweep."""
+    """Returns the condition `type_` and the next writes.
+
+    states  the states of the service and of its endpoints
+    swept   the removal of the endpoints that are no longer needed
+    """
     writes = (*writes_of(states), *swept.writes)
-    if (blocker := blocking(states)) is not None:
+    if blocker := blocking(states):
         return replace(blocked(type_, entry.children.plane, blocker, reasons), writes=writes)
     if swept.left:
         verdict = not_ready(type_, reasons[Phase.WAITING], f"Waiting for {'; '.join(swept.left)}.")
         return Decision(verdict=verdict, writes=writes, linger=swept.linger)
-    count = f"{len(entry.endpoints)} endpoint{'' if len(entry.endpoints) == 1 else 's'}"
+    count = "1 endpoint" if len(entry.endpoints) == 1 else f"{len(entry.endpoints)} endpoints"
     where = "" if _plain_ids(entry, seen) else f" in region {entry.children.plane.region!r}"
     message = f"Service {entry.name!r} of type {entry.type!r} is in the catalog with {count}{where}."
-    return Decision(
-        verdict=Verdict(type=type_, status=True, reason=reasons[Phase.READY], message=message), writes=writes
-    )
+    verdict = Verdict(type=type_, status=True, reason=reasons[Phase.READY], message=message)
+    return Decision(verdict=verdict, writes=writes)
 
 
 def describe_plain(entry: Entry, seen: Seen) -> str:
-    """The remark on endpoints without a region, or empty. It ends in commands, so it is the last of a message."""
+    """Returns the advice for endpoints without a region, or an empty string if there are none.
+
+    The advice ends in commands to copy, so nothing may follow it in a message.
+    """
     region = entry.children.plane.region
     commands = "; ".join(endpoints.region_command(region, id_) for id_ in _plain_ids(entry, seen))
     if not commands:
@@ -211,7 +230,8 @@ def _plain_ids(entry: Entry, seen: Seen) -> list[str]:
     return [live.status.id for live in plain if live is not None and live.status.id]
 
 
-def _region(entry: Entry, seen: Seen) -> list[ChildState]:
+def _region_states(entry: Entry, seen: Seen) -> list[ChildState]:
+    """Returns the state of the region's import, or no state if the import is not needed."""
     if KORC_REGION in seen.unserved:
         return []
     live = entry.own(entry.region, seen)
@@ -227,51 +247,62 @@ def _current_state(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState:
 
 def _is_new(entry: Entry, declared: Endpoint, seen: Seen) -> bool:
     """True if the next write lets K-ORC create or adopt an endpoint."""
-    return _moving(entry, declared, seen) is not None or endpoints.could_adopt(entry.current(declared, seen), seen)
+    if _plain_child_to_move(entry, declared, seen) is not None:
+        return True
+    return endpoints.could_adopt(entry.current(declared, seen), seen)
 
 
-def _searched(entry: Entry, seen: Seen) -> list[Body]:
-    """The new children that follow a search. An administrator may have made the regional endpoint by hand."""
+def _searched_first(entry: Entry, seen: Seen) -> list[Body]:
+    """Returns the manifests of the new children that wait for a search for a foreign endpoint."""
     bodies: list[Body] = []
     for declared in entry.endpoints:
         current = entry.current(declared, seen)
-        if not entry.adopt and _moving(entry, declared, seen):
+        if not entry.adopt and _plain_child_to_move(entry, declared, seen):
+            # An administrator may have created the regional endpoint by hand.
             bodies.append(entry.regional_endpoint(declared))
         elif entry.searches_new and endpoints.could_adopt(current, seen):
             bodies.append(current)
     return bodies
 
 
-def _moving(entry: Entry, declared: Endpoint, seen: Seen) -> Child | None:
-    """The plain child, if the regional one is due. A plain child that is disabled or not Ready does not move."""
+def _plain_child_to_move(entry: Entry, declared: Endpoint, seen: Seen) -> Child | None:
+    """Returns the endpoint's plain child if it is time to create the regional one, and otherwise None."""
     if KORC_REGION in seen.unserved or seen.of(entry.regional_endpoint(declared)) is not None:
         return None
     plain = entry.own(entry.endpoint(declared), seen)
-    return plain if plain is not None and _current_state(entry, declared, seen).ready else None
+    if plain is None or not _current_state(entry, declared, seen).ready:
+        return None  # a disabled endpoint does not move either
+    return plain
 
 
 def _move(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:
-    """Creates the regional child beside the plain one."""
-    plain = _moving(entry, declared, seen)
+    """Creates the regional child beside the plain one. Returns None if no move is due."""
+    plain = _plain_child_to_move(entry, declared, seen)
     if plain is None:
         return None
-    create = decide_child(entry.regional_endpoint(declared), entry.children.marks, seen)
-    return endpoints.once_found_in_place(entry.endpoint(declared), plain, entry.children, seen, create)
+    if obstacle := endpoints.check_in_place(entry.endpoint(declared), plain, entry.children, seen):
+        return obstacle
+    return decide_child(entry.regional_endpoint(declared), entry.children.marks, seen)
 
 
 def _successor(entry: Entry, declared: Endpoint, seen: Seen) -> Child | None:
-    """The regional child, once it has an endpoint that K-ORC would delete with it."""
+    """Returns the regional child once it has its endpoint in Keystone, and None before that."""
     live = entry.own(entry.regional_endpoint(declared), seen)
-    if live is None or live.deleting or not (live.status.id and korc.available(live)):
+    if live is None or live.deleting:
+        return None
+    if not live.status.id or not korc.available(live):
         return None
     return live
 
 
 def _is_replaced(plain: Child, successor: Child | None) -> bool:
-    """True once the plain child can be deleted without the successor's endpoint."""
+    """True once the plain child is not needed any more, and deleting it leaves the successor's endpoint alone."""
+    if plain.deleting:
+        return True
     if successor is None:
-        return plain.deleting
-    return plain.deleting or adoption.is_kept(plain) or plain.status.id not in ("", successor.status.id)
+        return False
+    has_other_endpoint = bool(plain.status.id) and plain.status.id != successor.status.id
+    return has_other_endpoint or adoption.is_kept(plain)
 
 
 def _hand_over(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:

@@ -1,7 +1,7 @@
 """Decides on the state of one K-ORC child and on its next writes.
 
-Each kind turns these states into its own conditions. `workflows.keystone.probing` handles the children for which K-ORC
-could adopt an existing resource.
+Each kind turns these states into its own conditions. `workflows.keystone.provisioning` handles the children for which
+K-ORC could adopt an existing resource.
 """
 
 from __future__ import annotations
@@ -22,8 +22,7 @@ from workflows.api.kinds import (
     KORC_USER,
 )
 from workflows.children.state import ChildState, Phase, decide_declared, foreign_or_deleting
-from workflows.keystone import korc, waking
-from workflows.keystone.adoption import BY_NAME, deletable, gets_name
+from workflows.keystone import adoption, korc, waking
 from workflows.reconcile.decision import Act, Decision, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.ownership import Marks
@@ -39,53 +38,65 @@ _READ_ONLY_DOMAIN = (
 _DETACHED = "detached a resource in Keystone that may not be the order's: it stays when the child is deleted"
 
 
-def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body] | None = None) -> ChildState:
-    """The state of a child that cannot adopt a foreign resource: an import, or a dependent of another child.
+# -- states -----------------------------------------------------------------------------------------------------------
 
-    joins  maps each field of `status.resource` that holds a Keystone id to the child whose id it must equal
+
+def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body] | None = None) -> ChildState:
+    """Returns the state of a child that cannot adopt a foreign resource: an import, or a dependent of another child.
+
+    joins  the children that it refers to, by the field of its `status.resource` that has their Keystone id. For an
+           endpoint this is `{"serviceID": service}`
     """
-    state, joins = decide_spec(wanted, marks, seen), joins or {}
-    if state.child is None and state.writes:
-        return _too_early(wanted, seen, joins) or state
-    if not state.ready or state.child is None:
+    joins = joins or {}
+    state = decide_spec(wanted, marks, seen)
+    child = state.child
+    if child is None and state.writes:  # it is about to be created
+        return _wait_for_dependencies(wanted, seen, joins) or state
+    if child is None or not state.ready:
         return state
-    if stalled := overdue_refresh(state.child, seen):
-        return stalled
-    if korc.transport_latched(state.child):
-        return retry_latched(state.child, seen)
-    reported = state_of(state.child)
+
+    if refreshing := overdue_refresh(child, seen):
+        return refreshing
+    if korc.transport_latched(child):
+        return retry_latched(child, seen)
+    reported = state_of(child)
     if not reported.ready:
-        return replace(reported, writes=waking.guarded_wake_up(state.child, seen))
-    return _outlived(state.child, marks, seen, joins) or reported
+        return replace(reported, writes=waking.guarded_wake_up(child, seen))
+    return _recreate_if_outlived(child, marks, seen, joins) or reported
 
 
 def decide_spec(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     """Checks that the child exists as declared. Its status is ignored."""
     child = seen.of(wanted)
-    obstacle = awaits_deletion(wanted, marks, seen) if child is None else state_before_spec(child, wanted, marks, seen)
-    return obstacle or decide_declared(wanted, marks, seen)
+    if child is None:
+        return awaits_deletion(wanted, marks, seen) or decide_declared(wanted, marks, seen)
+    return check_writable(child, wanted, marks, seen) or decide_declared(wanted, marks, seen)
 
 
-def state_before_spec(child: Child, wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """The state of a child that is foreign or being deleted. Its writes let K-ORC finish the deletion."""
+def check_writable(child: Child, wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
+    """Returns the state of a child that is foreign or being deleted, and None for any other.
+
+    For a child in deletion, the state has the writes that let K-ORC finish.
+    """
     state = foreign_or_deleting(child, marks)
     if state is None or state.phase is Phase.REFUSED:
         return state
     message = state.message
-    if _held_for_others(child, seen):
+    if _is_held_for_other_orders(child, seen):
         message += (
             " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
             " create them again afterwards."
         )
-    writes = [write(Act.DELETE, reference_to(holder)) for holder in _holders(child, marks, seen)]
+    writes = [write(Act.DELETE, reference_to(dependent)) for dependent in _blocking_dependents(child, marks, seen)]
     writes += switch_login(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
     return replace(state, message=message, writes=tuple(writes))
 
 
 def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
     """Delays a child that refers to an object in deletion, because the reference would block that deletion."""
+    spec = wanted.get("spec") or {}
     for other in seen.children.values():
-        if other.deleting and _refers(wanted.get("spec") or {}, other) and marks.own(other.metadata):
+        if other.deleting and _refers(spec, other) and marks.own(other.metadata):
             message = (
                 f"{mention(wanted)} has yet to be created, once {other.kind} {other.metadata.name} is gone and has been"
                 " created again."
@@ -94,40 +105,44 @@ def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None
     return None
 
 
-def state_of(child: Child, *, there: bool | None = None) -> ChildState:
-    """The state that K-ORC reports for a child that is as declared.
+def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
+    """Turns K-ORC's report on a child into a state: FAILED after a terminal error, and otherwise WAITING or READY.
 
-    there  overrides the test for availability, which by default requires the current generation
+    is_ready  replaces the default test, which is that the child is Available with its current spec
     """
-    named, stopped = mention(reference_to(child)), korc.terminal(child)
-    if stopped is not None:
-        return ChildState(phase=Phase.FAILED, message=f"K-ORC has given up on {named}: {stopped}", child=child)
-    if there is None:
-        there = korc.up_to_date(child)
-    if not there:
-        message = f"{named} is not Available yet: {korc.words(child)}"
-        if child.kind == KORC_USER and not child.status.id and korc.http_status(message) == 403:
-            message += _READ_ONLY_DOMAIN
-        return ChildState(phase=Phase.WAITING, message=message, child=child)
-    return ChildState(phase=Phase.READY, child=child)
+    named = mention(reference_to(child))
+    error = korc.terminal_error(child)
+    if error is not None:
+        return ChildState(phase=Phase.FAILED, message=f"K-ORC has given up on {named}: {error}", child=child)
+    if is_ready is None:
+        is_ready = korc.up_to_date(child)
+    if is_ready:
+        return ChildState(phase=Phase.READY, child=child)
+
+    message = f"{named} is not Available yet: {korc.latest_message(child)}"
+    if child.kind == KORC_USER and not child.status.id and korc.http_status(message) == 403:
+        message += _READ_ONLY_DOMAIN
+    return ChildState(phase=Phase.WAITING, message=message, child=child)
 
 
 def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
-    """Wakes K-ORC if it has missed the refresh that follows an update."""
-    if not (korc.refresh_overdue(child, seen.now) and korc.unlatch_due(child, seen)):
+    """Unlatches a child that K-ORC has updated and then failed to read again. Returns None for any other child."""
+    if not korc.refresh_overdue(child, seen.now) or not korc.unlatch_due(child, seen):
         return None
     message = f"{mention(reference_to(child))} was updated, and K-ORC has yet to read it again."
     return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
 
 
 def retry_latched(child: Child, seen: Seen) -> ChildState:
-    """Clears the latched error after a pause. For a child on which K-ORC has stopped although a retry can succeed."""
-    message = f"K-ORC has stopped on {mention(reference_to(child))}: {korc.terminal(child)}"
+    """Reports the error on which K-ORC has stopped, and makes K-ORC try again once the pause is over."""
+    message = f"K-ORC has stopped on {mention(reference_to(child))}: {korc.terminal_error(child)}"
     if not korc.unlatch_due(child, seen):
         return ChildState(phase=Phase.FAILED, message=f"{message} (tried again after a pause)", child=child)
-    return ChildState(
-        phase=Phase.FAILED, message=f"{message} (tried again now)", writes=(unlatch(child, seen.now),), child=child
-    )
+    retry = unlatch(child, seen.now)
+    return ChildState(phase=Phase.FAILED, message=f"{message} (tried again now)", writes=(retry,), child=child)
+
+
+# -- conditions -------------------------------------------------------------------------------------------------------
 
 
 def reasons_by_phase(*, error: str, collision: str, failed: str, waiting: str) -> dict[Phase, str]:
@@ -149,19 +164,25 @@ def blocked(
     waited_on: Sequence[ChildState] = (),
     note: str = "",
 ) -> Decision:
-    """The False condition for this blocker, without writes.
+    """Returns the False condition `type_` for a child that is not ready. The decision has no writes.
 
-    On an External plane, a wait or a temporary failure is classified by the cause that K-ORC reports.
+    On an External plane, a known error of K-ORC, such as a refused login, replaces the reason and the message.
 
-    waited_on  the states to classify, by default the blocker
+    waited_on  the children on which to look for such an error, by default the blocker
     note       is appended to the message
     """
-    waits = blocker.phase in (Phase.PROBING, Phase.WAITING)
-    outage = blocker.phase is Phase.FAILED and korc.temporary(blocker.child)
-    children = [each.child for each in waited_on or [blocker] if each.child is not None]
-    classified = korc.classify_wait(plane, children) if waits or outage else None
-    reason, message = classified or (reasons[blocker.phase], blocker.message)
-    return Decision(verdict=not_ready(type_, reason, message + note), linger=waits and classified is None)
+    is_waiting = blocker.phase in (Phase.PROBING, Phase.WAITING)
+    may_recover = blocker.phase is Phase.FAILED and korc.may_recover(blocker.child)
+    if is_waiting or may_recover:
+        states = waited_on or [blocker]
+        children = [state.child for state in states if state.child is not None]
+        if known_error := korc.classify_wait(plane, children):
+            reason, message = known_error
+            return Decision(verdict=not_ready(type_, reason, message + note))
+    return Decision(verdict=not_ready(type_, reasons[blocker.phase], blocker.message + note), linger=is_waiting)
+
+
+# -- writes -----------------------------------------------------------------------------------------------------------
 
 
 def unlatch(child: Child, now: datetime) -> Write:
@@ -192,72 +213,94 @@ def detach(child: Child) -> Write:
 
 
 def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
-    """Like `detach`, for a child whose name a foreign resource may have.
+    """Detaches a child whose name a foreign resource may have, and removes its login in the same write.
 
-    Any write wakes K-ORC, which would first adopt or change the resource of that name. So the same write removes the
-    child's login. `switch_login` restores it once the child is being deleted.
+    Any write wakes K-ORC. With a login, it would first adopt or change the resource of that name. `switch_login`
+    restores the login once the child is being deleted.
     """
     no_login = {"secretName": "c5c3-let-go", "cloudName": "none"}
     spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": no_login}
     return patch(reference_to(child), {"spec": spec}, act=Act.DETACH, log=log)
 
 
-def _holders(child: Child, marks: Marks, seen: Seen) -> list[Child]:
-    """The order's children that block this child's deletion by referring to it. They are recreated with it.
+def abandon(child: Child, manifest: Body) -> Write:
+    """Returns the next of two writes that remove a child and leave its resource: it is detached, and then deleted."""
+    if adoption.is_kept(child):
+        return write(Act.DELETE, manifest)
+    return detach_without_login(child)
 
-    Dependents of an import stay, except for a role's or group's: deleting an import removes nothing from Keystone, but
-    deleting its user would. A child whose deletion could remove a foreign resource stays too.
-    """
-    if child.spec.get("managementPolicy") != "managed" and child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP):
+
+# -- references between children --------------------------------------------------------------------------------------
+
+
+def _refers(spec: Mapping[str, Any], target: Child) -> bool:
+    """True if a field of `spec.resource` refers to the target, as `defaultProjectRef` does to a Project."""
+    suffix = f"{target.kind.kind.lower()}ref"
+    fields = spec.get("resource") or {}
+    return any(field.lower().endswith(suffix) and value == target.metadata.name for field, value in fields.items())
+
+
+def _blocking_dependents(child: Child, marks: Marks, seen: Seen) -> list[Child]:
+    """Returns the order's children that must be deleted before K-ORC can finish deleting this one."""
+    is_import = child.spec.get("managementPolicy") != "managed"
+    if is_import and child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP):
+        # The dependents could be users, whose deletion in Keystone is too high a price for renewing an import.
         return []
-    referring = (other for other in seen.children.values() if _refers(other.spec, child))
+    dependents = (other for other in seen.children.values() if _refers(other.spec, child))
     return [
-        other for other in referring if marks.own(other.metadata) and not other.deleting and deletable(other, seen.ids)
+        other
+        for other in dependents
+        if marks.own(other.metadata) and not other.deleting and adoption.deletable(other, seen.ids)
     ]
 
 
-def _held_for_others(child: Child, seen: Seen) -> bool:
-    """True if K-ORC holds a user or a project for the children of other orders, which never give way by themselves."""
-    guards = {korc.finalizer(KORC_ROLE_ASSIGNMENT), korc.finalizer(KORC_APPLICATION_CREDENTIAL)}
-    own = any(_refers(other.spec, child) for other in seen.children.values())
-    return child.kind in (KORC_USER, KORC_PROJECT) and not own and not guards.isdisjoint(child.metadata.finalizers)
+def _is_held_for_other_orders(child: Child, seen: Seen) -> bool:
+    """True if K-ORC cannot delete a user or project because of other orders' role assignments or credentials."""
+    if child.kind not in (KORC_USER, KORC_PROJECT):
+        return False
+    if any(_refers(other.spec, child) for other in seen.children.values()):
+        return False  # the finalizer may be for the order's own children, which it deletes itself
+    finalizers = child.metadata.finalizers
+    return any(korc.finalizer(kind) in finalizers for kind in (KORC_ROLE_ASSIGNMENT, KORC_APPLICATION_CREDENTIAL))
 
 
-def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
+def _wait_for_dependencies(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
     """Delays a child until its dependencies are Available.
 
     K-ORC would wait by itself, but would reconcile and write the child on every change of a dependency.
     """
-    for other in joins.values():
-        live = seen.of(other)
-        # A request that reads the resource during its rename can leave the old name in Keystone's cache.
-        if live is None or not korc.up_to_date(live) or (live.kind in BY_NAME and gets_name(live)):
-            message = f"{mention(wanted)} has yet to be created, once {mention(other)} is Available."
+    for dependency in joins.values():
+        if not _is_usable(seen.of(dependency)):
+            message = f"{mention(wanted)} has yet to be created, once {mention(dependency)} is Available."
             return ChildState(phase=Phase.WAITING, message=message)
     return None
 
 
-def _refers(spec: Mapping[str, Any], target: Child) -> bool:
-    """True if a field of the resource refers to the object, as `defaultProjectRef` does to a Project."""
-    suffix, fields = f"{target.kind.kind.lower()}ref", spec.get("resource") or {}
-    return any(field.lower().endswith(suffix) and value == target.metadata.name for field, value in fields.items())
+def _is_usable(dependency: Child | None) -> bool:
+    if dependency is None or not korc.up_to_date(dependency):
+        return False
+    # A request that reads the resource during its rename can leave the old name in Keystone's cache.
+    return not (dependency.kind in adoption.BY_NAME and adoption.awaits_real_name(dependency))
 
 
-def _outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
-    """Recreates a child that refers to an outdated Keystone id. An id that is not reported yet does not count.
+def _recreate_if_outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
+    """Deletes a child that refers to an outdated Keystone id, so that it is created again.
 
     Newer versions of K-ORC recreate a vanished resource under a new id. They do not reconcile its dependents, which
     stay Available.
     """
-    for field, other in joins.items():
-        live, former_id = seen.of(other), child.status.resource.get(field)
-        if live is None or (live.metadata.name.startswith(marks.prefix) and not marks.own(live.metadata)):
+    for field, dependency in joins.items():
+        live = seen.of(dependency)
+        if live is None:
             continue
+        if live.metadata.name.startswith(marks.prefix) and not marks.own(live.metadata):
+            continue  # a foreign object has the name of the order's child
+        former_id = child.status.resource.get(field)
         if former_id and live.status.id and former_id != live.status.id:
             body = reference_to(child)
             message = (
                 f"{mention(body)} refers to a {live.kind} that is gone from Keystone ({field} {former_id})."
-                f" {mention(other)} now has the id {live.status.id}, so it is deleted and created again."
+                f" {mention(dependency)} now has the id {live.status.id}, so it is deleted and created again."
             )
             return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, body),), child=child)
     return None

@@ -22,26 +22,28 @@ SECRET_IN_USE = "SecretInUse"  # noqa: S105
 
 PATIENCE = timedelta(minutes=10)
 AWAIT_CONSUMERS = Stage("wait for the K-ORC objects that log in with the delivered Secret")
-"""The first stage of a kind that delivers a Keystone login."""
+"""The first stage in the teardown of every kind that delivers a Keystone login."""
 
 
 def decide_consumers(type_: str, secret: Body, marks: Marks, deleted: datetime, seen: Seen) -> Removing:
-    """Holds the removal while K-ORC holds the Secret.
+    """Deletes the delivered Secret, and delays the teardown for up to ten minutes while K-ORC still uses it.
 
     type_    the condition to report on
     deleted  when the order was deleted
     """
-    live, until = seen.of(secret), deleted + PATIENCE
+    live = seen.of(secret)
+    until = deleted + PATIENCE
     if live is None or not marks.own(live.metadata) or until <= seen.now:
         return Removing()
-    holders = [each for each in live.metadata.finalizers if each.startswith(f"{KORC_GROUP}/")]
-    if not holders:
+    finalizers = [name for name in live.metadata.finalizers if name.startswith(f"{KORC_GROUP}/")]
+    if not finalizers:
         return Removing()
     message = (
-        f"Deletion waits: K-ORC holds {mention(secret)} by {', '.join(sorted(holders))}, for objects that log in with"
-        f" it. Delete them now, because its credential is revoked at {rfc3339(until)} at the latest."
+        f"Deletion waits: K-ORC holds {mention(secret)} by {', '.join(sorted(finalizers))}, for objects that log in"
+        f" with it. Delete them now, because its credential is revoked at {rfc3339(until)} at the latest."
     )
     verdict = Verdict(
         type=type_, status=False, reason=SECRET_IN_USE, message=message, requeue_after=FROZEN_SECONDS, until=until
     )
-    return Removing(writes=() if live.deleting else (write(Act.DELETE, secret),), held=(verdict,))
+    deletion = () if live.deleting else (write(Act.DELETE, secret),)
+    return Removing(writes=deletion, held=(verdict,))

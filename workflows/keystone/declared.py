@@ -1,4 +1,4 @@
-"""The parts of a declaration that the Keystone kinds share: their children, and their use of the plane."""
+"""Declares what the Keystone kinds share: the kinds of their children, and their use of the plane."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ GROUPS = Children(kinds.KORC_KEYSTONE_GROUP, controller=KORC, optional=True)
 ENDPOINTS = Children(kinds.KORC_ENDPOINT, controller=KORC)
 SERVICES = Children(kinds.KORC_SERVICE, controller=KORC)
 REGIONS = Children(kinds.KORC_REGION, controller=KORC, optional=True)
-"""Older versions of K-ORC lack this kind too."""
+"""Older versions of K-ORC lack this kind."""
 USERS = Children(kinds.KORC_USER, controller=KORC)
 PROJECTS = Children(kinds.KORC_PROJECT, controller=KORC)
 DOMAINS = Children(kinds.KORC_DOMAIN, controller=KORC)
@@ -37,7 +37,7 @@ _PUBLIC_ADDRESS = ("services.keystone.public_endpoint", "services.keystone.gatew
 
 
 def _secrets(plane: ControlPlane) -> Iterator[Location]:
-    """The Secrets with Keystone's CA."""
+    """Yields cluster, namespace and name of each Secret that may have Keystone's CA certificate."""
     yield "", plane.namespace, plane.cred_ref["secretName"]
     _, bundle = plane.keystone_bundle
     if bundle.name:
@@ -45,6 +45,6 @@ def _secrets(plane: ControlPlane) -> Iterator[Location]:
 
 
 FOR_RESOURCES = PlaneUse(gates=(admin_credential,), ignores=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref"))
-"""For a kind that creates resources in Keystone and delivers nothing."""
+"""How a kind uses the plane if it creates resources in Keystone and delivers no Secret."""
 FOR_LOGINS = PlaneUse(gates=(admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_secrets)
-"""For a kind that delivers a login."""
+"""How a kind uses the plane if it delivers a Keystone login."""

@@ -2,7 +2,8 @@
 
 K-ORC adopts any endpoint of the service that has the child's interface and URL, and its region if it has one.
 `decide_unused` shows that there is none. A write to an existing endpoint is guarded like any other
-(`workflows.keystone.updates`). K-ORC never changes a region, so a moved endpoint stays where it is.
+(`workflows.keystone.updates`). K-ORC never changes a region, so an endpoint that an administrator has moved to another
+region stays there.
 """
 
 from __future__ import annotations
@@ -17,23 +18,28 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, as_declared, foreign_or_deleting
 from workflows.keystone import adoption, answers, korc, updates
 from workflows.keystone.child import decide_child, unlatch
-from workflows.keystone.probing import Probed, Wording, is_spent, is_stale
+from workflows.keystone.manifests import with_enabled
+from workflows.keystone.probing import Probed, Wording, has_lost_resource, repeat_if_stale
 from workflows.reconcile.decision import Act, Write, write
 from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.ownership import includes
 
 
 def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mapping[str, Body]) -> ChildState:
-    """The endpoint's state and next writes. `decide_child` describes `joins`."""
+    """Returns the endpoint's state and next writes. `decide_child` describes `joins`."""
     live = seen.of(wanted)
     probed = _probed(wanted, children)
     if live is None or not live.status.id or foreign_or_deleting(live, children.marks):
+        # There is no endpoint of the order whose writes would need a guard.
         return updates.without_probe(probed, seen, decide_child(wanted, children.marks, seen, joins))
+
     if adoption.declares_disabled(live):
-        wanted = {**wanted, "spec": {**wanted["spec"], "resource": {**wanted["spec"]["resource"], "enabled": False}}}
+        wanted = with_enabled(wanted, enabled=False)  # an order never enables what an administrator has disabled
     state = decide_child(wanted, children.marks, seen, joins)
-    if any(_wakes(each, live) for each in state.writes):
-        return updates.once_found_by_id(probed, live, wanted, seen, state)
+    if any(due.act is Act.WAKE for due in state.writes):
+        return updates.check_before_write(probed, live, wanted, seen, failure=state) or state
+    if any(_makes_korc_write(due, live) for due in state.writes):
+        return updates.check_before_write(probed, live, wanted, seen) or state
     if state.writes:
         return state
     return (
@@ -44,24 +50,30 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mappin
     )
 
 
-def once_found_in_place(wanted: Body, live: Child, children: Manifests, seen: Seen, state: ChildState) -> ChildState:
-    """Returns `state` if an import by id finds the endpoint enabled, as declared, and in no other region."""
+def check_in_place(wanted: Body, live: Child, children: Manifests, seen: Seen) -> ChildState | None:
+    """Imports the endpoint by its id. Returns None if it is enabled, as declared, and not in another region."""
     probed = _probed(wanted, children)
+    return _check_region(probed, live, children, seen) or updates.check_before_write(probed, live, wanted, seen)
+
+
+def _check_region(probed: Probed, live: Child, children: Manifests, seen: Seen) -> ChildState | None:
+    """Reports an endpoint that the probe has found in a region other than the plane's."""
     probe = seen.of(probed.probe)
-    is_imported = probe is not None and children.marks.own(probe.metadata) and probe.status.id == live.status.id
-    if probe is None or not is_imported or probe.deleting or not _is_elsewhere(probe, children):
-        return updates.once_found_by_id(probed, live, wanted, seen, state)
+    if probe is None or foreign_or_deleting(probe, children.marks):
+        return None
+    if probe.status.id != live.status.id or not _is_elsewhere(probe, children):
+        return None
     message = (
         f"{probed.wording.subject} ({live.status.id}) is in region {region_of(probe)!r}, and is left there. The order"
         f" goes on once an administrator has run: {region_command(children.plane.region, live.status.id)}"
     )
-    again = (write(Act.DELETE, probed.probe),) if is_stale(probe, seen) else ()
-    return ChildState(phase=Phase.FAILED, message=message, writes=again)
+    return ChildState(phase=Phase.FAILED, message=message, writes=repeat_if_stale(probed.probe, probe, seen))
 
 
 def region_of(endpoint: Child) -> str:
-    """The reported region, or empty. K-ORC 2.6 reports none, and later versions differ in the field's name."""
+    """Returns the region that K-ORC reports for an endpoint, or an empty string."""
     resource = endpoint.status.resource
+    # K-ORC 2.6 reports no region, and later versions differ in the field's name.
     return str(resource.get("region") or resource.get("regionID") or "")
 
 
@@ -70,44 +82,62 @@ def region_command(region: str, id_: str) -> str:
 
 
 def could_adopt(wanted: Body, seen: Seen) -> bool:
-    """True if K-ORC would search for the endpoint after the child's next write."""
+    """True if the child's next write would make K-ORC search for an endpoint that it has not searched for before."""
     live = seen.of(wanted)
     if live is None:
         return True
-    same_url = (live.spec.get("resource") or {}).get("url") == wanted["spec"]["resource"]["url"]
-    return not (live.status.id or live.deleting or same_url)
+    if live.status.id or live.deleting:
+        return False
+    return bool(korc.declared_resource(live).get("url") != wanted["spec"]["resource"]["url"])
 
 
 def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Seen) -> ChildState:
-    """READY once Keystone has shown that only the order's own children have endpoints like these."""
+    """Searches Keystone for foreign endpoints with these interfaces and URLs. The state is READY if there is none."""
     message = "Checking whether the service has an endpoint with that interface and URL"
-    own_ids = {child.status.id for child in _managed(children, seen)}
-    pending: list[Body] = []
+    own_ids = {child.status.id for child in managed_endpoints(children, seen)}
+    unresolved: list[Body] = []
     for endpoint in wanted:
         search = _search(endpoint, children)
         live = seen.of(search)
-        if live is None or live.deleting or (korc.pending_external(live) and as_declared(live, search)):
-            pending.append(search)
-            continue
-        if obstacle := foreign_or_deleting(live, children.marks):
-            return obstacle
-        if not as_declared(live, search) or is_spent(live):
+        if live is None or live.deleting or _is_current_and_empty(live, search):
+            unresolved.append(search)
+        elif foreign := foreign_or_deleting(live, children.marks):
+            return foreign
+        elif not as_declared(live, search) or has_lost_resource(live):
             return ChildState(phase=Phase.PROBING, message=f"{message}.", writes=(write(Act.DELETE, search),))
-        if korc.read_probe(live) is not korc.Probe.RESOLVED:
-            pending.append(search)
-        elif not live.status.id or live.status.id not in own_ids:
+        elif korc.read_probe(live) is not korc.Probe.RESOLVED:
+            unresolved.append(search)
+        elif not live.status.id or live.status.id not in own_ids:  # K-ORC reports no id if several match
             return _collision(endpoint, search, live, seen)
-    if not pending:
-        return ChildState(phase=Phase.READY)
-    empty = all((live := seen.of(search)) is not None and korc.pending_external(live) for search in pending)
-    state = answers.decide_absent(pending, _answer(children), message, seen, empty=empty)
+    if not unresolved:
+        return ChildState(phase=Phase.READY)  # each search has found the order's own endpoint
+
+    all_empty = all(_has_found_nothing(seen.of(search)) for search in unresolved)
+    state = answers.decide_absent(unresolved, _proof(children), message, seen, empty=all_empty)
     return state if state.ready else replace(state, phase=Phase.PROBING)
 
 
 def searches_of(wanted: Sequence[Body], children: Manifests) -> set[str]:
-    """The names of the imports that `decide_unused` needs for these endpoints."""
-    imports = [*(_search(each, children) for each in wanted), _answer(children)] if wanted else []
-    return {each["metadata"]["name"] for each in imports}
+    """Returns the names of the imports that `decide_unused` needs for these endpoints."""
+    if not wanted:
+        return set()
+    imports = [_search(endpoint, children) for endpoint in wanted]
+    imports.append(_proof(children))
+    return {body["metadata"]["name"] for body in imports}
+
+
+def managed_endpoints(children: Manifests, seen: Seen) -> list[Child]:
+    """Returns the order's Endpoint children, without its probes and searches."""
+    endpoints = seen.of_kind(KORC_ENDPOINT)
+    return [child for child in endpoints if children.marks.own(child.metadata) and "resource" in child.spec]
+
+
+def _is_current_and_empty(live: Child, search: Body) -> bool:
+    return korc.pending_external(live) and as_declared(live, search)
+
+
+def _has_found_nothing(search: Child | None) -> bool:
+    return search is not None and korc.pending_external(search)
 
 
 def _is_elsewhere(endpoint: Child, children: Manifests) -> bool:
@@ -115,22 +145,20 @@ def _is_elsewhere(endpoint: Child, children: Manifests) -> bool:
 
 
 def _if_reported_elsewhere(live: Child, wanted: Body, children: Manifests, seen: Seen) -> ChildState | None:
-    """K-ORC has last seen the endpoint in another region. It is woken once an import finds the endpoint back."""
-    if not (korc.up_to_date(live) and _is_elsewhere(live, children)):
+    """Handles an endpoint that K-ORC last saw in another region. K-ORC is woken once an import finds it back."""
+    if not korc.up_to_date(live) or not _is_elsewhere(live, children):
         return None
+    if obstacle := check_in_place(wanted, live, children, seen):
+        return obstacle
     message = f"The endpoint {live.status.id} is back in its region. K-ORC reads it again."
-    wake = ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(live, seen.now),), child=live)
-    return once_found_in_place(wanted, live, children, seen, wake)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(live, seen.now),), child=live)
 
 
-def _managed(children: Manifests, seen: Seen) -> list[Child]:
-    endpoints = seen.of_kind(KORC_ENDPOINT)
-    return [each for each in endpoints if children.marks.own(each.metadata) and "resource" in each.spec]
-
-
-def _wakes(due: Write, live: Child) -> bool:
-    """A change of the metadata alone does not wake K-ORC."""
-    return due.act in (Act.UNLATCH, Act.WAKE) or (due.act is Act.APPLY and not includes(live.spec, due.body["spec"]))
+def _makes_korc_write(due: Write, live: Child) -> bool:
+    """True if K-ORC makes the endpoint match the spec after this write. A change of the metadata alone does not."""
+    if due.act is Act.APPLY:
+        return not includes(live.spec, due.body["spec"])
+    return due.act is Act.UNLATCH
 
 
 def _import(endpoint: Body, suffix: str, children: Manifests) -> Body:
@@ -145,7 +173,7 @@ def _search(endpoint: Body, children: Manifests) -> Body:
     return _import(endpoint, answers.SEARCH, children)
 
 
-def _answer(children: Manifests) -> Body:
+def _proof(children: Manifests) -> Body:
     name = children.name(f"endpoints{answers.ANSWER}")
     return answers.proof(name, KORC_ENDPOINT, children.marks, children.plane, children.plane.cred_ref)
 
@@ -160,12 +188,11 @@ def _probed(wanted: Body, children: Manifests) -> Probed:
     return Probed(child=wanted, probe=probe, claim="", marks=children.marks, wording=wording)
 
 
-def _collision(endpoint: Body, search: Body, found: Child, seen: Seen) -> ChildState:
+def _collision(endpoint: Body, search: Body, live_search: Child, seen: Seen) -> ChildState:
     resource = endpoint["spec"]["resource"]
-    which = f" ({found.status.id})" if found.status.id else ""  # K-ORC reports no id if several match
+    which = f" ({live_search.status.id})" if live_search.status.id else ""
     message = (
         f"The service has a {resource['interface']} endpoint with the URL {resource['url']!r} that this order did not"
         f" create{which}. It is never taken over: declare another URL, or ask Keystone's administrator to delete it."
     )
-    again = (write(Act.DELETE, search),) if is_stale(found, seen) else ()
-    return ChildState(phase=Phase.COLLISION, message=message, writes=again)
+    return ChildState(phase=Phase.COLLISION, message=message, writes=repeat_if_stale(search, live_search, seen))

@@ -1,4 +1,4 @@
-"""The reasons with which an order reports Keystone's answer to a resync. `workflows.keystone.resync` asks for it."""
+"""The reasons with which an order reports a finding: a change by hand in Keystone that a resync has detected."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ REASONS = (MISSING, DISABLED, CHANGED)
 """The reasons of a condition that reports a finding, worst first."""
 
 UNCHECKED = "NotCheckedInKeystone"
-"""The reason of a True condition while the last resync is without an answer."""
+"""The reason of a True condition if Keystone did not answer the last resync."""
 
 
 def is_reported(status: Mapping[str, Any]) -> bool:
-    """True if an order with this status reports a finding."""
+    """True if an order with this status reports a resource that is missing, disabled or changed in Keystone."""
     return any(condition.get("reason") in REASONS for condition in status.get("conditions") or ())

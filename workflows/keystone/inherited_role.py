@@ -20,7 +20,7 @@ CAUSE = (
 
 _SEVERAL_MATCHES = "found more than one matching"
 _NO_DIRECT_GRANT = "Could not find role assignment"
-"""Keystone's own words. A gateway's 404 lacks them."""
+"""The text of Keystone's own 404, which a gateway's 404 lacks."""
 
 
 def blocks(child: Child) -> bool:

@@ -1,4 +1,12 @@
-"""Interprets K-ORC's conditions, reasons and messages."""
+"""Interprets the status that K-ORC writes on its objects.
+
+K-ORC reports through two conditions. `Available` is True once the resource exists in Keystone. `Progressing` has the
+result of the latest attempt. After most errors K-ORC tries again by itself. After a **terminal** error it stops until
+the spec changes.
+
+K-ORC also treats some transient failures as terminal, such as a broken connection. The child is then **latched**, and
+the order **unlatches** it by removing `Progressing`, which makes K-ORC try again.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +14,7 @@ import re
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from enum import Enum
+from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
@@ -29,49 +38,57 @@ CLOUDS_YAML = "clouds.yaml"
 """The key under which K-ORC expects a login in a Secret."""
 USERS_LOGIN = "mint-cloud"
 """The suffix of the Secret with a user's password login."""
+NO_ID = "0" * 32
+"""An id that no resource in Keystone has."""
 
 STALLED_AFTER = timedelta(minutes=2)
 REFUSAL_PATIENCE = timedelta(minutes=3)
 """How long Keystone may refuse a rotation before the order reports a failure. K-ORC retries most refusals forever."""
-JUST = timedelta(seconds=10)
+RESPONSE_TIME = timedelta(seconds=10)
+"""How long a working K-ORC may take for its next step on an object."""
+_REPORT_TRUST = timedelta(seconds=10)
 """How long K-ORC's report that a resource exists counts as proof."""
 
 UNLATCHED_AT = "c5c3.io/korc-transport-unlatched-at"
 CLEARINGS = Attempts(UNLATCHED_AT, "c5c3.io/korc-transport-unlatches")
-"""The clearings of a transport latch."""
+"""The annotations that record when, and how often, the order has unlatched a child."""
 _PAUSE_AFTER_REFUSAL = timedelta(minutes=2)
+
+_HTTP_STATUS = re.compile(r"but got (\d{3})\b")
+_REFUSED_TOKEN_REQUEST = re.compile(r"\[POST \S+/auth/tokens\], but got 401\b")
+_URL = re.compile(r"https?://[^\s\"\]]*")
+
+_NOT_EVALUATED = (401, 408, 429)
+"""The HTTP statuses of a refused login and of a busy server. Keystone has not looked at the request itself."""
 
 
 class Probe(Enum):
-    """The result of a collision probe."""
+    """The result of an import: none yet, no such resource, or the resource exists."""
 
     PENDING = "pending"
     ABSENT = "absent"
     RESOLVED = "resolved"
 
 
-def up_to_date(child: Child) -> bool:
-    """True if the child is Available with its current spec.
-
-    `Progressing` is checked too, because K-ORC keeps `Available` True after Keystone has refused a change.
-    """
-    available, progressing = (find(child.status.conditions, each) for each in ("Available", "Progressing"))
-    return (
-        available is not None
-        and available.status == "True"
-        and available.observed_generation == child.metadata.generation
-        and (progressing is None or (progressing.status == "False" and terminal(child) is None))
-    )
+# -- the object -------------------------------------------------------------------------------------------------------
 
 
-def available(child: Child) -> bool:
-    """True if the child is Available at any generation, as it is during an update."""
-    condition = find(child.status.conditions, "Available")
-    return condition is not None and condition.status == "True"
+def declared_resource(child: Child) -> dict[str, Any]:
+    """Returns the child's `spec.resource`, which is empty for an import."""
+    return child.spec.get("resource") or {}
+
+
+def import_filter(child: Child) -> dict[str, Any]:
+    """Returns the fields by which an import searches. They are empty for an import by id and for a managed child."""
+    return (child.spec.get("import") or {}).get("filter") or {}
+
+
+def age(child: Child, now: datetime) -> timedelta:
+    return now - (child.metadata.creation_timestamp or now)
 
 
 def finalizer(kind: Kind) -> str:
-    """K-ORC's own finalizer on objects of the kind."""
+    """Returns the finalizer that K-ORC sets on its objects of this kind."""
     return f"{KORC_GROUP}/{kind.kind.lower()}"
 
 
@@ -80,39 +97,52 @@ def has_begun(child: Child) -> bool:
     return finalizer(child.kind) in child.metadata.finalizers
 
 
-def terminal(child: Child) -> str | None:
-    """K-ORC's message if it has stopped retrying at the current generation, else None."""
-    progressing = find(child.status.conditions, "Progressing")
-    if progressing is None or progressing.observed_generation != child.metadata.generation:
-        return None
-    return progressing.message if progressing.reason in (INVALID_CONFIGURATION, UNRECOVERABLE) else None
-
-
-def http_status(message: str) -> int | None:
-    """The HTTP status from Keystone in a K-ORC message; None if there was no response."""
-    found = _ANSWERED.search(message)
-    return int(found[1]) if found else None
-
-
-_ANSWERED = re.compile(r"but got (\d{3})\b")
-
-
-def login_refused(child: Child) -> bool:
-    """True if Keystone has refused to issue a token. A 401 to another request concerns only that request's token."""
-    return _TOKEN_REQUEST.search(words(child)) is not None
-
-
-_TOKEN_REQUEST = re.compile(r"\[POST \S+/auth/tokens\], but got 401\b")
-
-
 def has_users_login(child: Child) -> bool:
     """True if K-ORC logs in with a user's password for this object, and not as the plane's admin."""
     return str(child.spec["cloudCredentialsRef"]["secretName"]).endswith(USERS_LOGIN)
 
 
-def conflicts(child: Child) -> bool:
-    """Whether K-ORC has stopped because Keystone has the name already."""
-    return http_status(terminal(child) or "") == 409
+def password_expiry(user: Child) -> datetime | None:
+    """Returns when Keystone stops accepting the user's password, or None if the password never expires."""
+    return parsed(str(user.status.resource.get("passwordExpiresAt") or ""))
+
+
+def credential_expiry(credential: Child) -> datetime | None:
+    """Returns when an application credential expires. Until K-ORC reports that, it is the requested time."""
+    reported = credential.status.resource.get("expiresAt")
+    requested = declared_resource(credential).get("expiresAt")
+    return parsed(str(reported or requested or ""))
+
+
+# -- the conditions ---------------------------------------------------------------------------------------------------
+
+
+def up_to_date(child: Child) -> bool:
+    """True if the child is Available with its current spec."""
+    condition = find(child.status.conditions, "Available")
+    if condition is None or condition.status != "True":
+        return False
+    if condition.observed_generation != child.metadata.generation:
+        return False
+    # K-ORC keeps `Available` True after Keystone has refused a change, so `Progressing` counts too.
+    progressing = find(child.status.conditions, "Progressing")
+    if progressing is None:
+        return True
+    return progressing.status == "False" and terminal_error(child) is None
+
+
+def available(child: Child) -> bool:
+    """True if the child is Available at any generation, as it is during an update."""
+    condition = find(child.status.conditions, "Available")
+    return condition is not None and condition.status == "True"
+
+
+def terminal_error(child: Child) -> str | None:
+    """Returns K-ORC's error message if it has stopped retrying the child's current spec, and otherwise None."""
+    progressing = find(child.status.conditions, "Progressing")
+    if progressing is None or progressing.observed_generation != child.metadata.generation:
+        return None
+    return progressing.message if progressing.reason in (INVALID_CONFIGURATION, UNRECOVERABLE) else None
 
 
 def idle(child: Child) -> bool:
@@ -131,73 +161,85 @@ def is_reported(child: Child) -> bool:
     return progressing is not None and progressing.observed_generation == child.metadata.generation
 
 
-def retries(child: Child) -> bool:
-    """True if K-ORC's last attempt has failed, and another follows."""
+def is_retrying(child: Child) -> bool:
+    """True if K-ORC's last attempt has failed, and it will try again by itself."""
     progressing = find(child.status.conditions, "Progressing")
     return progressing is not None and progressing.reason == "TransientError"
 
 
+def reported_at(child: Child) -> datetime | None:
+    """Returns when K-ORC's latest result on the child began, whether that is a success or an error."""
+    progressing = find(child.status.conditions, "Progressing")
+    return progressing.last_transition_time if progressing else None
+
+
 def refresh_overdue(child: Child, now: datetime) -> bool:
-    """True if K-ORC has announced a refresh and has not made it.
+    """True if K-ORC has announced that it will read an updated resource again, and has not done so.
 
     After an update K-ORC relies on its own status write to reconcile again. If Keystone's cache returns the old
     resource once, the second status equals the first and causes no event.
     """
-    progressing, since = find(child.status.conditions, "Progressing"), latched_since(child)
-    announced = progressing is not None and progressing.status == "True" and progressing.message == REFRESHING
-    return announced and since is not None and now - since > JUST
+    progressing = find(child.status.conditions, "Progressing")
+    if progressing is None or progressing.status != "True" or progressing.message != REFRESHING:
+        return False
+    announced_at = progressing.last_transition_time
+    return announced_at is not None and now - announced_at > RESPONSE_TIME
 
 
 def just_fetched(child: Child, now: datetime) -> bool:
-    """Whether K-ORC has read or made the resource in Keystone within the last seconds."""
+    """True if K-ORC has found or created the resource in Keystone within the last ten seconds."""
     condition = find(child.status.conditions, "Available")
-    since = condition.last_transition_time if condition and condition.status == "True" else None
-    return since is not None and now - since < JUST
+    if condition is None or condition.status != "True":
+        return False
+    available_since = condition.last_transition_time
+    return available_since is not None and now - available_since < _REPORT_TRUST
 
 
-def vanished(child: Child) -> bool:
-    """True if K-ORC has stopped because the resource was deleted in Keystone."""
-    message = terminal(child)
-    return bool(child.status.id) and message is not None and VANISHED in message
+# -- imports ----------------------------------------------------------------------------------------------------------
 
 
 def read_probe(probe: Child) -> Probe:
-    """The probe's result.
+    """Returns whether an import has found its resource, has found nothing, or has no result yet."""
+    if up_to_date(probe):
+        return Probe.RESOLVED
+    error = terminal_error(probe)
+    if error is None and probe.status.id:
+        # K-ORC reports only the id of a resource whose description is longer than its CRD allows.
+        return Probe.RESOLVED
+    if error is not None and AMBIGUOUS in error:
+        return Probe.RESOLVED  # several resources match
 
-    Several matches count as resolved. So does an id alone, because K-ORC cannot report a resource whose description is
-    longer than its CRD allows.
-    """
-    message = terminal(probe)
-    if up_to_date(probe) or (probe.status.id and message is None):
-        return Probe.RESOLVED
-    if message is not None and AMBIGUOUS in message:
-        return Probe.RESOLVED
-    # An import by id stops at once if there is no such resource.
-    by_id = "id" in (probe.spec.get("import") or {})
-    gone = message is not None and by_id and not probe.status.id
-    return Probe.ABSENT if gone or pending_external(probe) else Probe.PENDING
+    is_by_id = "id" in (probe.spec.get("import") or {})
+    if error is not None and is_by_id and not probe.status.id:
+        return Probe.ABSENT  # unlike a search, an import by id stops at once if there is no such resource
+    if pending_external(probe):
+        return Probe.ABSENT
+    return Probe.PENDING
 
 
 def pending_external(child: Child) -> bool:
     """True if an import has searched and found nothing."""
-    available = find(child.status.conditions, "Available")
-    return available is not None and available.status == "False" and PENDING_EXTERNAL in available.message
+    condition = find(child.status.conditions, "Available")
+    return condition is not None and condition.status == "False" and PENDING_EXTERNAL in condition.message
 
 
 def stalled(child: Child, now: datetime) -> bool:
-    """Whether an import has waited for its resource for longer than two minutes."""
-    available = find(child.status.conditions, "Available")
-    if available is None or not pending_external(child):
+    """True if an import has been finding nothing for longer than two minutes."""
+    condition = find(child.status.conditions, "Available")
+    if condition is None or not pending_external(child):
         return False
-    since = available.last_transition_time
-    return since is not None and now - since > STALLED_AFTER
+    searching_since = condition.last_transition_time
+    return searching_since is not None and now - searching_since > STALLED_AFTER
 
 
-def words(child: Child) -> str:
-    """K-ORC's latest message on an object that is not Available, or a placeholder."""
+# -- messages ---------------------------------------------------------------------------------------------------------
+
+
+def latest_message(child: Child) -> str:
+    """Returns K-ORC's latest message on a child that is not ready, or a sentence saying that there is none yet."""
     progressing = find(child.status.conditions, "Progressing")
     if progressing is not None and progressing.reason == "Success" and not idle(child):
-        return "K-ORC has not reported on its latest change yet"
+        return "K-ORC has not reported on its latest change yet"  # that success was for an earlier spec
     for type_ in ("Progressing", "Available"):
         condition = find(child.status.conditions, type_)
         if condition is not None and condition.message:
@@ -206,56 +248,69 @@ def words(child: Child) -> str:
 
 
 def quoted(child: Child) -> str:
-    """The words, with K-ORC named once."""
-    return f"K-ORC: {words(child)}".replace("K-ORC: K-ORC", "K-ORC")
+    """Returns the latest message after the prefix `K-ORC: `, which is left out if the message begins with K-ORC."""
+    return f"K-ORC: {latest_message(child)}".replace("K-ORC: K-ORC", "K-ORC")
+
+
+def http_status(message: str) -> int | None:
+    """Returns the HTTP status from Keystone that a message of K-ORC quotes, or None if it quotes no response."""
+    match = _HTTP_STATUS.search(message)
+    return int(match[1]) if match else None
+
+
+def login_refused(child: Child) -> bool:
+    """True if Keystone has refused to issue a token. A 401 to any other request does not count."""
+    return _REFUSED_TOKEN_REQUEST.search(latest_message(child)) is not None
+
+
+def conflicts(child: Child) -> bool:
+    """True if K-ORC has stopped because another resource in Keystone has the name."""
+    return http_status(terminal_error(child) or "") == 409
+
+
+def vanished(child: Child) -> bool:
+    """True if K-ORC has stopped because the resource was deleted in Keystone."""
+    error = terminal_error(child)
+    return bool(child.status.id) and error is not None and VANISHED in error
 
 
 AUTHENTICATION_FAILED = "AuthenticationFailed"
 CREDENTIAL_DRIFT = "CredentialDrift"
+ENDPOINT_UNREACHABLE = "EndpointUnreachable"
+_ENDPOINT_MISMATCH = "CatalogEndpointMismatch"
 
 _CLASSES = (
-    (("No suitable endpoint could be found in the service catalog",), "CatalogEndpointMismatch"),
+    (("No suitable endpoint could be found in the service catalog",), _ENDPOINT_MISMATCH),
     (("identity:create_application_credential",), CREDENTIAL_DRIFT),
     (("x509",), "TLSVerificationFailed"),
     (("but got 401", "Unauthorized"), AUTHENTICATION_FAILED),
-    (("no such host", "connection refused", "dial tcp", "i/o timeout", '"": '), "EndpointUnreachable"),
+    # The last pattern matches any failed request once its URL is removed. Go reports `Post "https://…": EOF`.
+    (("no such host", "connection refused", "dial tcp", "i/o timeout", '"": '), ENDPOINT_UNREACHABLE),
 )
-"""The last pattern matches any failed request once its URL is removed. Go reports `Post "https://…": EOF`."""
+"""Texts in K-ORC's messages, and the reason that an order reports for them."""
 CLASSES = tuple(reason for _, reason in _CLASSES)
-"""The reasons that classify waits on an External plane."""
+"""The reasons with which an order on an External plane reports why it waits for Keystone."""
 
 
 def classify(message: str) -> str | None:
-    """The first matching class of a K-ORC message, case-sensitive.
-
-    URLs are ignored, because an id in them can contain any text.
-    """
-    without_urls = _URL.sub("", message)
-    return next((reason for signals, reason in _CLASSES if any(signal in without_urls for signal in signals)), None)
-
-
-_URL = re.compile(r"https?://[^\s\"\]]*")
+    """Returns the reason for a known error in a message of K-ORC, such as `TLSVerificationFailed` for `x509`."""
+    without_urls = _URL.sub("", message)  # an id in a URL can contain any text
+    for texts, reason in _CLASSES:
+        if any(text in without_urls for text in texts):
+            return reason
+    return None
 
 
 def reports_outage(message: str) -> bool:
     """True if the message quotes a request that got no response, or a server's error."""
     status = http_status(message)
     if status is None:
-        return classify(message) == "EndpointUnreachable"
+        return classify(message) == ENDPOINT_UNREACHABLE
     return status >= 500
 
 
-def temporary(child: Child | None) -> bool:
-    """True if the child can become Available without a change of the order."""
-    return child is not None and (terminal(child) is None or transport_latched(child))
-
-
 def classify_wait(plane: ControlPlane, waited_on: Iterable[Child]) -> tuple[str, str] | None:
-    """Reason and message for a wait on an External plane, if K-ORC reports a known cause.
-
-    The first match wins, in the given order of objects and the stored order of conditions. K-ORC's text is relayed
-    verbatim.
-    """
+    """Returns a reason and a message for the first known error on these children, if the plane is External."""
     if not plane.external:
         return None
     for child in waited_on:
@@ -263,62 +318,59 @@ def classify_wait(plane: ControlPlane, waited_on: Iterable[Child]) -> tuple[str,
             continue
         for condition in child.status.conditions:
             reason = classify(condition.message)
-            if reason is not None:
-                hint = _MISMATCH_HINT.format(plane.endpoint_type, plane.spec.region) if reason == _MISMATCH else ""
-                return reason, f"{plane.auth_url}: {condition.message}{hint}"
+            if reason is None:
+                continue
+            message = f"{plane.auth_url}: {condition.message}"
+            if reason == _ENDPOINT_MISMATCH:
+                message += (
+                    f" (the catalog must publish an identity endpoint of interface {plane.endpoint_type!r} in region"
+                    f" {plane.spec.region!r}: see the ControlPlane's spec.services.keystone.external.endpointType and"
+                    " spec.region)"
+                )
+            return reason, message
     return None
 
 
-_MISMATCH = "CatalogEndpointMismatch"
-_MISMATCH_HINT = (
-    " (the catalog must publish an identity endpoint of interface {0!r} in region {1!r}: see the ControlPlane's"
-    " spec.services.keystone.external.endpointType and spec.region)"
-)
+# -- latches ----------------------------------------------------------------------------------------------------------
 
 
 def transport_latched(child: Child) -> bool:
-    """True if K-ORC has stopped although Keystone did not reject the request itself.
-
-    The causes are a broken connection, a refused login, a busy or failing server, and a role assignment that K-ORC
-    cannot find right after creating it.
-    """
+    """True if K-ORC has stopped although Keystone did not reject the request itself, so a retry can succeed."""
     progressing = find(child.status.conditions, "Progressing")
     if progressing is None or progressing.observed_generation != child.metadata.generation:
         return False
     if progressing.reason == UNRECOVERABLE:
         return ASSIGNED_UNSEEN in progressing.message
+    if progressing.reason != INVALID_CONFIGURATION:
+        return False
+
     status = http_status(progressing.message)
-    answered = status is not None and status not in _TRANSIENT and (status < 500 or status == 501)
-    return progressing.reason == INVALID_CONFIGURATION and not answered
+    if status is None:
+        return True  # the connection broke
+    if status == 501:
+        return False  # "not implemented" is a final answer
+    return status in _NOT_EVALUATED or status >= 500
 
 
-_TRANSIENT = (401, 408, 429)
-"""A refused login or a busy server. The request itself was not evaluated."""
+def may_recover(child: Child | None) -> bool:
+    """True if the child can become Available without a change of the order."""
+    if child is None:
+        return False
+    return terminal_error(child) is None or transport_latched(child)
 
 
 def unlatch_due(child: Child, seen: Seen) -> bool:
-    """True if the pause since the last clearing is over."""
-    last = CLEARINGS.last(child, seen.now)
-    if last is not None and login_refused(child):
-        return seen.now - last > _PAUSE_AFTER_REFUSAL  # also on `resync`, because each attempt counts towards a lockout
+    """True if enough time has passed since the order last unlatched the child."""
+    unlatched_at = CLEARINGS.last(child, seen.now)
+    if unlatched_at is not None and login_refused(child):
+        # Not even `resync` shortens this pause, because Keystone locks a user out after several refused logins.
+        return seen.now - unlatched_at > _PAUSE_AFTER_REFUSAL
     return CLEARINGS.is_due(child, seen)
 
 
-def latched_since(child: Child) -> datetime | None:
-    """When K-ORC latched it."""
-    progressing = find(child.status.conditions, "Progressing")
-    return progressing.last_transition_time if progressing else None
-
-
-def password_expiry(user: Child) -> datetime | None:
-    """When Keystone stops accepting the user's password, as K-ORC has read it; None if it never does."""
-    return parse_time(str(user.status.resource.get("passwordExpiresAt") or ""))
-
-
-def credential_expiry(credential: Child) -> datetime | None:
-    """When an application credential expires, as K-ORC reports it or else as it was requested."""
-    requested = (credential.spec.get("resource") or {}).get("expiresAt")
-    return parse_time(str(credential.status.resource.get("expiresAt") or requested or ""))
-
-
-parse_time = parsed
+# Former names.
+words = latest_message
+terminal = terminal_error
+temporary = may_recover
+retries = is_retrying
+latched_since = reported_at

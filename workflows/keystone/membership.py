@@ -1,9 +1,10 @@
-"""The user or group, and the project, that a role assignment or an application credential refers to."""
+"""Checks the user and the project that a role assignment or an application credential refers to."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_USER
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
@@ -31,15 +32,25 @@ ROTATION_REFUSED = "RotationRefused"
 _KEEPS_PASSWORD = (ROTATION_REFUSED, "SecretStoreNotReady")
 """The reasons of a KeystoneUser that cannot rotate, but whose current password works."""
 
+
+class _Referenced(NamedTuple):
+    """A kind that an order refers to, its condition, and the reasons to report if it is missing or not ready."""
+
+    kind: str
+    condition: str
+    not_found: str
+    waiting: str
+
+
 _REFERENCED = {
-    "user": (KEYSTONE_USER.kind, "UserReady", USER_NOT_FOUND, WAITING_FOR_USER),
-    "project": (KEYSTONE_PROJECT.kind, "ProjectReady", PROJECT_NOT_FOUND, WAITING_FOR_PROJECT),
+    "user": _Referenced(KEYSTONE_USER.kind, "UserReady", USER_NOT_FOUND, WAITING_FOR_USER),
+    "project": _Referenced(KEYSTONE_PROJECT.kind, "ProjectReady", PROJECT_NOT_FOUND, WAITING_FOR_PROJECT),
 }
 
 
 @dataclass(frozen=True)
 class Membership:
-    """The two referenced orders: their status, and the names of their children."""
+    """A user on a project: the status of the KeystoneUser and of the KeystoneProject, and their children's names."""
 
     user_name: str
     user: KeystoneUserStatus
@@ -53,7 +64,7 @@ class Membership:
 
 @dataclass(frozen=True)
 class GroupMembership:
-    """A group with its domain, and the referenced project's status and children."""
+    """A group on a project: the group's name and domain, and the KeystoneProject's status and children's names."""
 
     group: Group
     project: KeystoneProjectStatus
@@ -63,47 +74,54 @@ class GroupMembership:
         return f"{self.group} on project {self.project.project_name!r}"
 
 
-def refusal(type_: str, inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
-    """User, then project, must exist beside the order, belong to its plane, and be provisioned."""
+def check_references(type_: str, inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
+    """Applies `check_reference` to the order's user and then to its project. Returns None if both can be used."""
     for noun in _REFERENCED:
         reference = inputs.order.spec.get(f"{noun}Ref")
         if reference is None:  # a group's assignment has no user
             continue
-        if refused := unusable(type_, inputs, noun, reference["name"], references[noun]):
+        if refused := check_reference(type_, inputs, noun, reference["name"], references[noun]):
             return refused
     return None
 
 
-def unusable(
+def check_reference(
     type_: str, inputs: StepInput, noun: str, name: str, orders: Sequence[Body], *, by_name: bool = False
 ) -> Verdict | None:
-    """The same check for one reference. `noun` is `user` or `project`, and `orders` has the named order, if any.
+    """Returns the False condition `type_` unless the referenced order exists, has the same plane, and is ready.
 
-    by_name  the order needs the resource's name in Keystone, and not only its id
+    noun     `user` or `project`
+    orders   the order with that `name`, or nothing if it does not exist
+    by_name  the caller needs the resource's name in Keystone, and not only its id
     """
-    kind, condition, not_found, waiting = _REFERENCED[noun]
-    named = f"{kind} {inputs.ref.namespace}/{name}"
+    referenced = _REFERENCED[noun]
+    named = f"{referenced.kind} {inputs.ref.namespace}/{name}"
     if not orders:
         message = f"{named} does not exist on {inputs.ref.location}; the order is served once it does."
-        return not_ready(type_, not_found, message, REFRESH_SECONDS)
-    (found,) = orders
-    if (plane := "/".join(plane_of(found))) != inputs.order.plane_key:
+        return not_ready(type_, referenced.not_found, message, REFRESH_SECONDS)
+    (order,) = orders
+
+    plane = "/".join(plane_of(order))
+    if plane != inputs.order.plane_key:
         message = f"{named} names ControlPlane {plane}, and this order {inputs.order.plane_key}; they must be equal."
         return not_ready(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
-    if cause := _unready(found, condition, by_name=by_name):
-        return not_ready(type_, waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
+    if cause := _why_not_ready(order, referenced.condition, by_name=by_name):
+        return not_ready(type_, referenced.waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
     return None
 
 
-def bound(assignments: Sequence[Body]) -> list[Body]:
-    """The assignments that have bound their role. The id counts, because a frozen order binds too."""
-    return [each for each in assignments if (each.get("status") or {}).get("roleID")]
+def granted(assignments: Sequence[Body]) -> list[Body]:
+    """Returns the KeystoneRoleAssignments whose role has been granted in Keystone."""
+    # The id counts and not the condition, because a frozen order keeps its role.
+    return [order for order in assignments if (order.get("status") or {}).get("roleID")]
 
 
-def withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
-    """The refusal if a resync has found each of the bound roles withdrawn in Keystone."""
-    orders = bound(assignments)
-    if not orders or any(condition_of(each, "AssignmentReady").get("reason") != findings.MISSING for each in orders):
+def check_withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
+    """Returns the False condition `type_` if a resync has found all granted roles withdrawn by hand in Keystone."""
+    orders = granted(assignments)
+    if not orders:
+        return None
+    if any(condition_of(order, "AssignmentReady").get("reason") != findings.MISSING for order in orders):
         return None
     message = (
         f"The user has no role on the project, because KeystoneRoleAssignment {orders[0]['metadata']['name']!r} reads"
@@ -113,21 +131,43 @@ def withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
 
 
 def is_last_role(name: str, assignments: Sequence[Body]) -> bool:
-    """True if all bound assignments of a user and project are being deleted, and this one was deleted last."""
-    deletions = [(each["metadata"].get("deletionTimestamp"), each["metadata"]["name"]) for each in bound(assignments)]
-    return bool(deletions) and all(time for time, _ in deletions) and max(deletions)[1] == name
+    """True if all granted assignments of a user and project are being deleted, and the named one was deleted last."""
+    metadata = [order["metadata"] for order in granted(assignments)]
+    if not metadata or not all(meta.get("deletionTimestamp") for meta in metadata):
+        return False
+    last = max(metadata, key=lambda meta: (meta["deletionTimestamp"], meta["name"]))
+    return bool(last["name"] == name)
 
 
 def condition_of(order: Body, type_: str) -> Body:
-    """Empty if the order does not have the condition."""
+    """Returns the order's condition of this type, or an empty mapping."""
     conditions = (order.get("status") or {}).get("conditions") or ()
-    return next((each for each in conditions if each.get("type") == type_), {})
+    return next((condition for condition in conditions if condition.get("type") == type_), {})
 
 
-def _unready(order: Body, type_: str, *, by_name: bool) -> str:
-    found = condition_of(order, type_)
-    password_works = found.get("reason") in _KEEPS_PASSWORD and order["status"].get("passwordGeneration")
-    id_works = found.get("reason") == findings.CHANGED and not by_name
-    if found.get("status") != "True" and not (password_works or id_works):
-        return f"its {type_} reads {found.get('reason')}" if found else "not reconciled yet"
-    return "it is being deleted" if order["metadata"].get("deletionTimestamp") else ""
+def _why_not_ready(order: Body, type_: str, *, by_name: bool) -> str:
+    """Returns why a referenced order cannot be used, or an empty string if it can."""
+    condition = condition_of(order, type_)
+    if not condition:
+        return "not reconciled yet"
+    if not _is_usable(order, condition, by_name=by_name):
+        return f"its {type_} reads {condition.get('reason')}"
+    if order["metadata"].get("deletionTimestamp"):
+        return "it is being deleted"
+    return ""
+
+
+def _is_usable(order: Body, condition: Body, *, by_name: bool) -> bool:
+    if condition.get("status") == "True":
+        return True
+    if condition.get("reason") in _KEEPS_PASSWORD:
+        return bool(order["status"].get("passwordGeneration"))
+    # A resource that was renamed by hand still has its id.
+    return condition.get("reason") == findings.CHANGED and not by_name
+
+
+# Former names.
+refusal = check_references
+unusable = check_reference
+bound = granted
+withdrawn = check_withdrawn

@@ -1,4 +1,7 @@
-"""The probe: a K-ORC import that asks Keystone whether a resource with a name, or with an id, exists."""
+"""The probe: a K-ORC import that asks Keystone whether a resource with a name, or with an id, exists.
+
+K-ORC does not read an import again once it has resolved. To ask again, the order deletes the probe and creates it anew.
+"""
 
 from __future__ import annotations
 
@@ -8,13 +11,13 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from workflows.api.child import Child
+from workflows.api.kinds import LEASE
 from workflows.children.state import ChildState, Phase, as_declared
 from workflows.keystone import adoption, korc
-from workflows.keystone.child import (
-    switch_login,
-)
-from workflows.reconcile.decision import Act, write
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.keystone.child import switch_login
+from workflows.reconcile.decision import Act, Write, write
+from workflows.reconcile.naming import CLAIMS
+from workflows.reconcile.observed import Body, Key, Seen, mention
 from workflows.reconcile.ownership import Marks, refusal
 
 PROBE_TRUST = timedelta(minutes=2)
@@ -23,7 +26,7 @@ PROBE_TRUST = timedelta(minutes=2)
 
 @dataclass(frozen=True, kw_only=True)
 class Wording:
-    """The parts of the messages about a resource.
+    """The parts from which the messages about a resource are composed.
 
     named     the resource: `project 'billing'`
     where     the scope in which the name is unique: `domain 'Default'`
@@ -38,19 +41,19 @@ class Wording:
 
     @property
     def subject(self) -> str:
-        """`named` at the start of a sentence."""
+        """Returns `named` with a capital letter, for the start of a sentence."""
         return self.named[0].upper() + self.named[1:]
 
 
 @dataclass(frozen=True, kw_only=True)
 class Probed:
-    """A managed child, the import that probes for its resource, and the Lease that claims its name.
+    """Describes a managed child, the import that probes for its resource, and the Lease that claims its name.
 
-    folded_claim  the Lease by which earlier releases claimed all spellings, if Keystone distinguishes them
-    adopt         the order may adopt an existing resource, so there is no probe
-    same          with `adopt`: True if a Keystone name and resource fields identify the wanted resource
-    blind         an available resource counts regardless of the observed generation
-    exact         a write requires the version that was read, to preserve concurrent changes
+    folded_claim    the Lease by which earlier releases claimed all spellings (`workflows.keystone.legacy`)
+    adopt           the order may adopt an existing resource, so there is no probe
+    same            with `adopt`: True if a Keystone name and resource fields identify the wanted resource
+    blind           the child is ready once it is Available, even while K-ORC is still applying a later spec
+    exact           a write requires the version that was read, to preserve concurrent changes
     """
 
     child: Body
@@ -64,74 +67,126 @@ class Probed:
     blind: bool = False
     exact: bool = False
 
+    @property
+    def probe_deletion(self) -> Write:
+        return write(Act.DELETE, self.probe)
 
-def check_name(
-    probed: Probed, child: Child, seen: Seen, absent: ChildState, after: datetime | None = None
-) -> ChildState:
-    """Probes for the name. Returns `absent` if no resource has it, or only the order's own.
+    def live_probe(self, seen: Seen) -> Child:
+        """Returns the probe, which must exist. It does once `wait_for_probe` has returned None."""
+        return seen.children[Key.of(self.probe)]
 
-    after  the probe must be newer than this time, as well as newer than the child's latched error
+
+@dataclass(frozen=True, kw_only=True)
+class ProbeWait:
+    """The phase and the messages with which an order reports a probe that has no result yet.
+
+    In the messages, `{named}` is the resource and `{report}` is K-ORC's latest message on the probe.
     """
-    answer = probe_result(probed, child, seen)
-    if isinstance(answer, ChildState):
-        return answer
-    since = max(filter(None, (korc.latched_since(child), after)), default=None)
-    made = answer.metadata.creation_timestamp
-    if since is not None and made is not None and made < since:
-        message = f"The probe for {probed.wording.named} is older than the last error of {mention(probed.child)}."
-        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, probed.probe),))
-    known = adoption.known_id(child, seen.ids)
-    if korc.read_probe(answer) is korc.Probe.ABSENT or (known and answer.status.id == known):
-        return absent
-    return collision(probed, answer, seen)
+
+    phase: Phase
+    missing: str
+    deleting: str
+    pending: str
 
 
-def probe_result(probed: Probed, child: Child, seen: Seen) -> Child | ChildState:
-    """The probe once it has a result. Until then, the waiting state with its writes."""
+BEFORE_CREATION = ProbeWait(
+    phase=Phase.PROBING,
+    missing="Checking whether {named} exists already.",
+    deleting="An earlier probe for {named} is still being deleted.",
+    pending="The check for an existing {named} has no result yet: {report}",
+)
+BEFORE_WRITE = ProbeWait(
+    phase=Phase.WAITING,
+    missing="Checking whether {named} exists in Keystone.",
+    deleting="The check for {named} in Keystone has no result yet: {report}",
+    pending="The check for {named} in Keystone has no result yet: {report}",
+)
+
+
+def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | None:
+    """Creates the probe and waits for its result. Returns None once it has one."""
+    named = probed.wording.named
     probe = seen.of(probed.probe)
-    if probe is not None and not probed.marks.own(probe.metadata):
-        return ChildState(phase=Phase.REFUSED, message=foreign_probe(probed))
     if probe is None:
-        message = f"Checking whether {probed.wording.named} exists in Keystone."
-        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, probed.probe),))
-    if not probe.deleting and not as_declared(probe, probed.probe):
+        creation = write(Act.CREATE, probed.probe)
+        return ChildState(phase=wait.phase, message=wait.missing.format(named=named), writes=(creation,))
+
+    meta = probe.metadata
+    if not probed.marks.own(meta):
+        return ChildState(phase=Phase.REFUSED, message=refusal(probe.kind, meta.namespace, meta.name))
+
+    if probe.deleting:
+        message = wait.deleting.format(named=named, report=korc.latest_message(probe))
+        writes = switch_login(probe, probed.probe["spec"]["cloudCredentialsRef"])
+        return ChildState(phase=wait.phase, message=message, child=probe, writes=writes)
+
+    if not as_declared(probe, probed.probe):
         # A probe with another filter does not show which resource K-ORC would adopt or delete now.
-        message = f"The probe for {probed.wording.named} is out of date."
-        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, probed.probe),))
-    if probe.deleting or korc.read_probe(probe) is korc.Probe.PENDING:
-        message = f"The check for {probed.wording.named} in Keystone has no result yet: {korc.words(probe)}"
-        drop = (write(Act.DELETE, probed.probe),) if is_spent(probe) else ()
-        writes = switch_login(probe, probed.probe["spec"]["cloudCredentialsRef"]) if probe.deleting else drop
-        return ChildState(phase=Phase.WAITING, message=message, child=probe, writes=writes)
-    return probe
+        message = f"The probe for {named} is out of date."
+        return ChildState(phase=wait.phase, message=message, writes=(probed.probe_deletion,))
+
+    if korc.read_probe(probe) is korc.Probe.PENDING:
+        message = wait.pending.format(named=named, report=korc.latest_message(probe))
+        writes = (probed.probe_deletion,) if has_lost_resource(probe) else ()
+        return ChildState(phase=wait.phase, message=message, child=probe, writes=writes)
+    return None
 
 
-def is_stale(probe: Child, seen: Seen) -> bool:
-    """True if the probe's result is too old. K-ORC does not refresh it."""
-    made = probe.metadata.creation_timestamp
-    return made is not None and seen.now - made > PROBE_TRUST
+def check_name(probed: Probed, child: Child, seen: Seen, after: datetime | None = None) -> ChildState | None:
+    """Probes for the name of an existing child. Returns None if no resource has it, or only the order's own.
+
+    after  the probe must be newer than this time, as well as newer than K-ORC's latest report on the child
+    """
+    if waiting := wait_for_probe(probed, seen, BEFORE_WRITE):
+        return waiting
+    probe = probed.live_probe(seen)
+
+    if _is_older(probe, korc.reported_at(child)) or _is_older(probe, after):
+        message = f"The probe for {probed.wording.named} is older than the last error of {mention(probed.child)}."
+        return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))
+
+    if korc.read_probe(probe) is korc.Probe.ABSENT:
+        return None
+    own_id = adoption.known_id(child, seen.ids)
+    if own_id and probe.status.id == own_id:
+        return None
+    return collision(probed, probe, seen)
 
 
-def is_spent(probe: Child) -> bool:
-    """True if the probe must be repeated, because its resource was deleted and K-ORC has stopped."""
-    return bool(probe.status.id) and korc.terminal(probe) is not None
+def _is_older(probe: Child, time: datetime | None) -> bool:
+    created_at = probe.metadata.creation_timestamp
+    return created_at is not None and time is not None and created_at < time
 
 
 def collision(probed: Probed, probe: Child, seen: Seen) -> ChildState:
-    made = seen.ids.get(probed.child["kind"])
-    cause = (
-        f"The order's own, {made}, is gone from Keystone."
-        if made and made != probe.status.id
-        else "(An earlier order of this name may have left it.)"
-    )
-    exists = f"{probed.wording.subject} exists in {probed.wording.where} and this order did not create it."
-    return ChildState(
-        phase=Phase.COLLISION,
-        message=f"{exists} {probed.wording.remedy} {cause}",
-        writes=(write(Act.DELETE, probed.probe),) if is_stale(probe, seen) else (),
-    )
+    """Reports that the probe has found a resource which the order did not create."""
+    wording = probed.wording
+    own_id = seen.ids.get(probed.child["kind"])
+    if own_id and own_id != probe.status.id:
+        cause = f"The order's own, {own_id}, is gone from Keystone."
+    else:
+        cause = "(An earlier order of this name may have left it.)"
+    message = f"{wording.subject} exists in {wording.where} and this order did not create it. {wording.remedy} {cause}"
+    return ChildState(phase=Phase.COLLISION, message=message, writes=repeat_if_stale(probed.probe, probe, seen))
 
 
-def foreign_probe(probed: Probed) -> str:
-    meta = probed.probe["metadata"]
-    return refusal(probed.probe["kind"], meta["namespace"], meta["name"])
+def is_stale(probe: Child, seen: Seen) -> bool:
+    """True if the probe is older than `PROBE_TRUST`, so that its result may no longer hold."""
+    return korc.age(probe, seen.now) > PROBE_TRUST
+
+
+def repeat_if_stale(manifest: Body, probe: Child, seen: Seen) -> tuple[Write, ...]:
+    """Deletes a stale probe, so that the next decision creates it again and notices a change in Keystone."""
+    return (write(Act.DELETE, manifest),) if is_stale(probe, seen) else ()
+
+
+def has_lost_resource(probe: Child) -> bool:
+    """True if the probe had found a resource, and K-ORC has stopped because that was deleted."""
+    return bool(probe.status.id) and korc.terminal_error(probe) is not None
+
+
+def claiming(namespace: str, lease: str, label: str) -> Write:
+    """Returns the write that claims a name by this Lease. `label` says what has the name, such as `project`."""
+    return Write(
+        act=Act.CLAIM, kind=LEASE, namespace=namespace, name=lease, body={"metadata": {"labels": {CLAIMS: label}}}
+    )

@@ -18,7 +18,7 @@ from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_GROUP, KORC_KE
 from workflows.api.meta import find
 from workflows.children.controller import Controller, Pending, Sweep
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, answers, inherited_role, korc, revocation, shared_service, waking
+from workflows.keystone import adoption, answers, inherited_role, korc, legacy, revocation, shared_service, waking
 from workflows.keystone.child import detach, detach_without_login, switch_login, unlatch
 from workflows.keystone.probing import Probed, Wording, check_name
 from workflows.reconcile.decision import Act, Write, patch, write
@@ -145,7 +145,7 @@ def _finalizers_out_of_order(child: Child, sweep: Sweep) -> ChildState | None:
 
 def _may_find_foreign(child: Child, sweep: Sweep) -> ChildState | None:
     """Probes for the name of a child without an id, because K-ORC would delete whatever has that name."""
-    if child.kind not in adoption.BY_NAME or child.status.id or adoption.only_ours(child):
+    if child.kind not in adoption.BY_NAME or child.status.id or adoption.finds_only_own(child):
         return None
     if adoption.is_kept(child) or not korc.has_begun(child):
         return None
@@ -154,10 +154,10 @@ def _may_find_foreign(child: Child, sweep: Sweep) -> ChildState | None:
         return ChildState(phase=Phase.WAITING, message=unknown, writes=(detach(child),))
     if early := _before_keystone(child, sweep.seen):
         return early
-    probed = check_name(_probe_for(child, sweep.marks, sweep.plane), child, sweep.seen, _READY, sweep.since)
-    if probed.phase is Phase.COLLISION:
+    obstacle = check_name(_probe_for(child, sweep.marks, sweep.plane), child, sweep.seen, sweep.since)
+    if obstacle is not None and obstacle.phase is Phase.COLLISION:
         return ChildState(phase=Phase.WAITING, message=unknown, writes=(detach_without_login(child),))
-    return None if probed.ready else probed
+    return obstacle
 
 
 def _keystone_answers(child: Child, sweep: Sweep) -> ChildState:
@@ -173,7 +173,7 @@ def _keystone_answers(child: Child, sweep: Sweep) -> ChildState:
         return _READY
     message = "it stays in Keystone until Keystone responds"
     if child.kind in revocation.PROBED:
-        message = revocation.PROBED[child.kind][2]
+        message = revocation.PROBED[child.kind].message
     proved = answers.decide_answer(proof, message, marks, sweep.seen)
     if child.kind in revocation.PROBED and _user_stays(child.spec.get("resource") or {}, sweep):
         return revocation.decide_revocation(child, proved, marks, plane, sweep.seen)
@@ -235,7 +235,7 @@ def _with_working_login(child: Child, sweep: Sweep, plane: ControlPlane) -> tupl
 
 
 def _would_delete_foreign(child: Child, seen: Seen) -> bool:
-    foreign = adoption.is_anothers(child, seen.ids) or adoption.is_shared(child, seen)
+    foreign = adoption.has_adopted_foreign(child, seen.ids) or legacy.is_shared(child, seen)
     return foreign and not adoption.is_kept(child)
 
 

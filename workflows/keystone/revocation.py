@@ -18,7 +18,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
@@ -34,7 +34,7 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.children.state import ChildState
-from workflows.keystone import korc
+from workflows.keystone import adoption, korc
 from workflows.keystone.answers import (
     ANSWER,
     PROBE,
@@ -50,83 +50,118 @@ from workflows.keystone.child import decide_spec, switch_login
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Key, Seen, reference, reference_to
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.times import rfc3339
+from workflows.reconcile.times import parsed, rfc3339
 
 LOGIN = korc.USERS_LOGIN
 """The Secret with the user's password login. Keystone lets only the user create the user's credentials."""
 RELEASE_REQUESTED = "c5c3.io/release-requested-at"
+"""Annotation of that Secret: the minute in which K-ORC was last woken to release it."""
 
 REVOKES = "c5c3.io/revokes"
 """Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
 
 _ADOPTER = "-adopter-probe"
+"""Suffix of the child that adopts a resource which K-ORC has left in Keystone, in order to delete it."""
 
 _RETURNED = "c5c3.io/returned-to-login"
 """Annotation of a credential: the version of the user's login that was tried after the admin's refusal."""
 _SINCE = "c5c3.io/revoking-since"
+"""Annotation of a credential: when its revocation began."""
 
-_NO_ID = "0" * 32
-"""Imported if no id is known. The probe then only records the resource."""
+
+class Revocable(NamedTuple):
+    """How the revocation of one kind of child is probed.
+
+    probe_kind  the kind of the probe that records the revocation
+    id_field    the field of the child's `status.resource` with the id that this probe imports
+    message     what the order reports until Keystone has answered
+    """
+
+    probe_kind: Kind
+    id_field: str
+    message: str
+
 
 PROBED = {
-    KORC_ROLE_ASSIGNMENT: (KORC_ROLE, "roleID", "the role stays granted until Keystone responds"),
-    KORC_APPLICATION_CREDENTIAL: (KORC_PROJECT, "projectID", "the credential stays valid until Keystone responds"),
+    KORC_ROLE_ASSIGNMENT: Revocable(KORC_ROLE, "roleID", "the role stays granted until Keystone responds"),
+    KORC_APPLICATION_CREDENTIAL: Revocable(
+        KORC_PROJECT, "projectID", "the credential stays valid until Keystone responds"
+    ),
 }
-"""For each kind: the kind of its probes, the status field with the id to import, and the message."""
+"""The kinds of children whose deletion is a revocation."""
 
 _SEARCHED_BY = ("roleRef", "userRef", "groupRef", "projectRef", "domainRef", "description")
 
 
 def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
-    """The first stage. READY once the child may be deleted. `proved` is the state of the admin's proof."""
+    """Decides on the first stage. The state is READY once the child may be deleted.
+
+    proved  the state of the proof that Keystone answers the plane's admin
+    """
     probe = _recording_probe(child, marks, seen)
     id_ = probe["spec"]["import"]["id"]
-    message = PROBED[child.kind][2]
-    if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != _NO_ID and korc.has_users_login(child):
-        # A user may read only their own project, so that import is the proof.
-        login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
-        state = decide_answer(importing(probe, login, {"id": id_}), message, marks, seen)
-        if state.child is not None and not state.ready and login_refused(state.child):
-            return replace(state, writes=switch_login(child, plane.managed_cred_ref))
-        if state.child is not None and korc.read_probe(state.child) is korc.Probe.ABSENT:
-            # Keystone answers 404 to a token for a deleted project. The admin's proof rules out a gateway.
-            if proved.ready:
-                return replace(state, writes=switch_login(child, plane.managed_cred_ref))
-            state = replace(state, writes=(*state.writes, *proved.writes))
-        return _with_start_recorded(state, child, seen.of(probe))
+    if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != korc.NO_ID and korc.has_users_login(child):
+        return _prove_users_login(child, probe, proved, marks, plane, seen)
+
     recorded = decide_spec(importing(probe, plane.managed_cred_ref, {"id": id_}), marks, seen)
     if recorded.ready:
         return proved
-    return ChildState(
-        phase=recorded.phase, message=f"{message}: {recorded.message}", writes=(*recorded.writes, *proved.writes)
-    )
+    message = f"{PROBED[child.kind].message}: {recorded.message}"
+    return ChildState(phase=recorded.phase, message=message, writes=(*recorded.writes, *proved.writes))
 
 
-def _with_start_recorded(state: ChildState, child: Child, probe: Child | None) -> ChildState:
-    """The probe's age is that of the revocation. So the child records the start before the probe is replaced."""
+def _prove_users_login(
+    credential: Child, probe: Body, proved: ChildState, marks: Marks, plane: ControlPlane, seen: Seen
+) -> ChildState:
+    """Checks that Keystone answers the user's own login. If it cannot, the credential gets the admin's login."""
+    # A user may read only their own project, so the probe, which imports that project, is also the proof.
+    login = {**credential.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
+    as_user = importing(probe, login, probe["spec"]["import"])
+    state = decide_answer(as_user, PROBED[credential.kind].message, marks, seen)
+    live_probe = state.child
+
+    if live_probe is not None and not state.ready and _login_is_unusable(live_probe):
+        return replace(state, writes=switch_login(credential, plane.managed_cred_ref))
+    if live_probe is not None and korc.read_probe(live_probe) is korc.Probe.ABSENT:
+        # Keystone answers 404 to a token for a deleted project. The admin's proof rules out a gateway.
+        if proved.ready:
+            return replace(state, writes=switch_login(credential, plane.managed_cred_ref))
+        state = replace(state, writes=(*state.writes, *proved.writes))
+    return _with_start_recorded(state, credential, seen.of(probe))
+
+
+def _with_start_recorded(state: ChildState, credential: Child, probe: Child | None) -> ChildState:
+    """Copies the first probe's creation time to the credential before that probe is replaced.
+
+    That time is the start of the revocation, which the order reports if it takes long.
+    """
     started_at = probe.metadata.creation_timestamp if probe else None
-    is_replaced = any(each.act is Act.DELETE for each in state.writes)
-    if not is_replaced or started_at is None or _SINCE in child.metadata.annotations:
+    is_replaced = any(due.act is Act.DELETE for due in state.writes)
+    if not is_replaced or started_at is None or _SINCE in credential.metadata.annotations:
         return state
-    return replace(state, writes=(annotate(reference_to(child), _SINCE, rfc3339(started_at)), *state.writes))
+    recording = annotate(reference_to(credential), _SINCE, rfc3339(started_at))
+    return replace(state, writes=(recording, *state.writes))
 
 
 def recorded_start(credential: Child) -> datetime | None:
-    """When the credential's revocation began, if its first probe has been replaced since."""
-    return korc.parse_time(credential.metadata.annotations.get(_SINCE, ""))
+    """Returns when the credential's revocation began. None while its first probe exists, whose age shows that."""
+    return parsed(credential.metadata.annotations.get(_SINCE, ""))
 
 
 def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
-    """The probe without its login. It keeps its id, because a failed reconciliation empties the child's status."""
-    kind, field, _ = PROBED[child.kind]
-    probe = helper(kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
-    earlier = seen.of(probe)
-    id_ = (_imported_id(earlier) if earlier else "") or child.status.resource.get(field) or _NO_ID
-    declared = child.spec.get("resource") or {}
-    filter_ = {each: declared[each] for each in _SEARCHED_BY if each in declared}
+    """Returns the manifest of the probe that records how to find the child's resource. The caller adds a login."""
+    revocable = PROBED[child.kind]
+    probe = helper(revocable.probe_kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
+
+    declared = korc.declared_resource(child)
+    filter_ = {field: declared[field] for field in _SEARCHED_BY if field in declared}
     if child.kind == KORC_APPLICATION_CREDENTIAL:
-        filter_["name"] = declared.get("name") or child.metadata.name
+        filter_["name"] = adoption.name_of(child)
     probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
+
+    # An existing probe keeps its id, because a failed reconciliation empties the child's status. Without any id, the
+    # probe finds nothing and only serves as the record.
+    id_ = _imported_id(seen.of(probe)) or child.status.resource.get(revocable.id_field) or korc.NO_ID
     return importing(probe, {}, {"id": id_})
 
 
@@ -134,16 +169,31 @@ def login_to_delete(credential: Child, marks: Marks, plane: ControlPlane, seen: 
     """Gives a credential that is being deleted the login that can finish the deletion."""
     users_login = {"secretName": marks.prefix + LOGIN, "cloudName": plane.cloud_name}
     if korc.has_users_login(credential):
-        may_delete = bool(credential.status.id) or _RETURNED in credential.metadata.annotations
-        refused = korc.is_reported(credential) and login_refused(credential)
-        return switch_login(credential, users_login if may_delete and not refused else plane.managed_cred_ref)
-    secret = seen.children.get(Key(SECRET, credential.metadata.namespace, marks.prefix + LOGIN))
-    if admin_refused(credential) and secret is not None and korc.CLOUDS_YAML in secret.data and not secret.deleting:
-        offer = secret.metadata.resource_version
-        if credential.metadata.annotations.get(_RETURNED) != offer:
-            change = {"metadata": {"annotations": {_RETURNED: offer}}, "spec": {"cloudCredentialsRef": users_login}}
-            return (patch(reference_to(credential), change),)
+        login = users_login if _user_can_delete(credential) else plane.managed_cred_ref
+        return switch_login(credential, login)
+
+    version = _version_of_users_login(credential, marks, seen)
+    is_untried = version is not None and credential.metadata.annotations.get(_RETURNED) != version
+    if admin_refused(credential) and is_untried:
+        # Each version of the user's login is tried once, because refused logins can lock the user out.
+        change = {"metadata": {"annotations": {_RETURNED: version}}, "spec": {"cloudCredentialsRef": users_login}}
+        return (patch(reference_to(credential), change),)
     return switch_login(credential, plane.managed_cred_ref)
+
+
+def _user_can_delete(credential: Child) -> bool:
+    if korc.is_reported(credential) and _login_is_unusable(credential):
+        return False
+    # Without an id, the user's login has never worked. It is then tried only after Keystone has refused the admin.
+    return bool(credential.status.id) or _RETURNED in credential.metadata.annotations
+
+
+def _version_of_users_login(credential: Child, marks: Marks, seen: Seen) -> str | None:
+    """Returns the resourceVersion of the Secret with the user's login, or None if that Secret has no login now."""
+    secret = seen.children.get(Key(SECRET, credential.metadata.namespace, marks.prefix + LOGIN))
+    if secret is None or secret.deleting or korc.CLOUDS_YAML not in secret.data:
+        return None
+    return secret.metadata.resource_version
 
 
 def admin_refused(child: Child) -> bool:
@@ -154,23 +204,23 @@ def admin_refused(child: Child) -> bool:
 
 
 def probes_of(child: Child) -> set[str]:
-    """The names of the children that the first stage needs."""
-    return {child.metadata.name + PROBE} | _imports(child.spec.get("resource") or {})
+    """Returns the names of the probe and the imports that must stay while this child is being revoked."""
+    return {child.metadata.name + PROBE} | _imports(korc.declared_resource(child))
 
 
 def _imports(references: Body) -> set[str]:
-    """The names of the order's own imports that an assignment refers to."""
+    """Returns the names of the order's own imports that an assignment refers to."""
     return {references[field] for field in ("roleRef", "groupRef") if field in references}
 
 
 def domain_of(group: Child) -> str:
-    """The name of the Domain without which K-ORC cannot resolve this import of a group."""
-    return str((group.spec.get("import") or {}).get("filter", {}).get("domainRef", ""))
+    """Returns the name of the Domain that K-ORC needs to resolve this import of a group."""
+    return str(korc.import_filter(group).get("domainRef", ""))
 
 
 @dataclass(frozen=True)
 class Revocation:
-    """The later stages, as the probe of the first has recorded them."""
+    """A revocation that has begun. It is read from the probe of the first stage, because the child may be gone."""
 
     kind: Kind
     probe: Child
@@ -178,22 +228,23 @@ class Revocation:
 
     @property
     def name(self) -> str:
-        """The name of the child that is being revoked."""
+        """Returns the name of the child that is being revoked."""
         return self.probe.metadata.name.removesuffix(PROBE)
 
     @property
     def filter(self) -> dict[str, str]:
+        """Returns the filter with which an import finds the resource that is being revoked."""
         return dict(json.loads(self.probe.metadata.annotations[REVOKES]))
 
     @property
     def uses(self) -> set[str]:
-        """The names of the children that stay until the revocation is over."""
+        """Returns the names of the children that stay until the revocation is over."""
         helpers = {self.name + suffix for suffix in (PROBE, SEARCH, ANSWER, _ADOPTER)}
         return helpers | _imports(self.filter)
 
     @property
     def joined(self) -> list[Body]:
-        """The objects that the search refers to. They may be children of other orders."""
+        """Returns the role, user, group and project that the search refers to. They may be other orders' children."""
         kinds = {
             "roleRef": KORC_ROLE,
             "userRef": KORC_USER,
@@ -205,69 +256,89 @@ class Revocation:
         return [reference(kind, namespace, names[field]) for field, kind in kinds.items() if field in names]
 
     def child(self, suffix: str = "") -> dict[str, Any]:
-        kind = PROBED[self.kind][0] if suffix == PROBE else self.kind
+        """Returns a manifest without a spec for the revoked child, or for its helper with this suffix."""
+        kind = PROBED[self.kind].probe_kind if suffix == PROBE else self.kind
         return helper(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
 
 
 def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
-    """The order's revocations that have begun."""
+    """Returns the order's revocations that have begun and are not finished."""
     begun = []
-    for kind, (probe_kind, _, _) in PROBED.items():
-        for probe in seen.of_kind(probe_kind):
-            if (
-                REVOKES in probe.metadata.annotations
-                and marks.sweeps(probe_kind, probe.metadata)
-                and not probe.deleting
-            ):
+    for kind, revocable in PROBED.items():
+        for probe in seen.of_kind(revocable.probe_kind):
+            if probe.deleting or REVOKES not in probe.metadata.annotations:
+                continue
+            if marks.sweeps(probe.kind, probe.metadata):
                 begun.append(Revocation(kind, probe, marks))
     return begun
 
 
 def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
-    """The later stages, once the child is gone. READY once Keystone has shown that the resource is gone too."""
-    login, message = plane.managed_cred_ref, PROBED[revocation.kind][2]
+    """Decides on the stages after the child is gone. The state is READY once Keystone no longer has the resource."""
+    login = plane.managed_cred_ref
+    message = PROBED[revocation.kind].message
     search = importing(revocation.child(SEARCH), login, {"filter": revocation.filter})
-    answer = proof(revocation.name + ANSWER, revocation.kind, revocation.marks, plane, login)
     adopter = revocation.child(_ADOPTER)
-    searched = seen.of(search)
-    adopting = seen.of(adopter)
+    live_search = seen.of(search)
+    live_adopter = seen.of(adopter)
 
-    if adopting is not None and not adopting.deleting and (switch := switch_login(adopting, login)):
-        return waiting(message, adopting, *switch)
-    if searched is not None and not searched.deleting and korc.available(searched):
-        if adopting is None:
-            return waiting(message, None, write(Act.CREATE, _adopting(adopter, revocation, login)))
-        return waiting(message, None, write(Act.DELETE, search))
-    if adopting is not None:
-        # K-ORC deletes a resource only with an object that it has begun with.
-        begun = bool(adopting.status.conditions) and not adopting.deleting
-        return waiting(message, adopting, *([write(Act.DELETE, adopter)] if begun else []))
-    empty = searched is not None and _found_nothing(searched, revocation, seen)
-    return decide_absent([search], answer, message, seen, empty=empty)
+    if live_adopter is not None and not live_adopter.deleting and live_adopter.spec.get("cloudCredentialsRef") != login:
+        return waiting(message, live_adopter, *switch_login(live_adopter, login))  # the plane's login has changed
+
+    resource_is_left = live_search is not None and not live_search.deleting and korc.available(live_search)
+    if resource_is_left and live_adopter is None:
+        return waiting(message, None, write(Act.CREATE, _adopting(adopter, revocation, login)))
+    if resource_is_left:
+        return waiting(message, None, write(Act.DELETE, search))  # it is repeated once the adopter is gone
+
+    if live_adopter is not None:
+        # K-ORC deletes the resource with the adopter only if it has reported on the adopter before.
+        if live_adopter.status.conditions and not live_adopter.deleting:
+            return waiting(message, live_adopter, write(Act.DELETE, adopter))
+        return waiting(message, live_adopter)
+
+    answer = proof(revocation.name + ANSWER, revocation.kind, revocation.marks, plane, login)
+    is_empty = live_search is not None and _found_nothing(live_search, revocation, seen)
+    return decide_absent([search], answer, message, seen, empty=is_empty)
 
 
 def _found_nothing(search: Child, revocation: Revocation, seen: Seen) -> bool:
-    """A search that K-ORC can never make counts too: something that it names does not exist, so the access cannot."""
-    if korc.pending_external(search) or korc.words(search).endswith(" to be created"):
+    """True if the search is empty, or if its role, user, group or project is gone, and the access with it."""
+    if korc.pending_external(search):
         return True
-    joined = [live for body in revocation.joined if (live := seen.of(body))]
-    for group in [live for live in joined if live.kind == KORC_KEYSTONE_GROUP and not live.status.id]:
-        domain = seen.children.get(Key(KORC_DOMAIN, group.metadata.namespace, domain_of(group)))
-        if domain is None:
+    if korc.latest_message(search).endswith(" to be created"):
+        return True  # K-ORC waits for an object that the search refers to, and which does not exist
+    for body in revocation.joined:
+        live = seen.of(body)
+        if live is not None and (_will_not_resolve(live) or _lacks_domain(live, seen)):
             return True
-        joined.append(domain)
-    return any(korc.pending_external(live) or (korc.idle(live) and not korc.available(live)) for live in joined)
+    return False
+
+
+def _will_not_resolve(child: Child) -> bool:
+    has_failed = korc.idle(child) and not korc.available(child)
+    return has_failed or korc.pending_external(child)
+
+
+def _lacks_domain(child: Child, seen: Seen) -> bool:
+    """True for the import of a group that cannot resolve, because its domain is missing."""
+    if child.kind != KORC_KEYSTONE_GROUP or child.status.id:
+        return False
+    domain = seen.children.get(Key(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
+    return domain is None or _will_not_resolve(domain)
 
 
 def _adopting(body: Body, revocation: Revocation, login: Body) -> dict[str, Any]:
-    """K-ORC cannot create a credential for this child, because its secret does not exist."""
-    resource = revocation.filter | (
-        {"secretRef": "c5c3-never-created"} if revocation.kind == KORC_APPLICATION_CREDENTIAL else {}
-    )
+    """Returns the manifest of a managed child that adopts the revoked resource."""
+    resource = revocation.filter
+    if revocation.kind == KORC_APPLICATION_CREDENTIAL:
+        resource["secretRef"] = "c5c3-never-created"  # without this Secret, K-ORC cannot create a new credential
     return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}
 
 
-def _imported_id(probe: Child) -> str:
+def _imported_id(probe: Child | None) -> str:
+    if probe is None:
+        return ""
     return str((probe.spec.get("import") or {}).get("id") or "")
 
 
@@ -276,19 +347,27 @@ def release_login(child: Child, now: datetime) -> tuple[Write, ...]:
 
     K-ORC checks the Secret when an object that uses it is deleted, but not when that object gets the admin's login.
     """
-    meta, minute = child.metadata, f"{now:%Y-%m-%dT%H:%MZ}"
-    overdue = meta.name.endswith(LOGIN) and now - (meta.deletion_timestamp or now) > korc.JUST
-    due = overdue and meta.annotations.get(RELEASE_REQUESTED) != minute
-    return (annotate(reference_to(child), RELEASE_REQUESTED, minute),) if due else ()
+    meta = child.metadata
+    if not meta.name.endswith(LOGIN) or meta.deletion_timestamp is None:
+        return ()
+    if now - meta.deletion_timestamp <= korc.RESPONSE_TIME:
+        return ()
+    minute = f"{now:%Y-%m-%dT%H:%MZ}"
+    if meta.annotations.get(RELEASE_REQUESTED) == minute:
+        return ()
+    return (annotate(reference_to(child), RELEASE_REQUESTED, minute),)
 
 
-def login_refused(child: Child) -> bool:
+def _login_is_unusable(child: Child) -> bool:
     """True if Keystone has refused the child's login, or K-ORC cannot use the Secret with the user's login."""
-    message = korc.words(child)
+    message = korc.latest_message(child)
     return korc.http_status(message) in (401, 403) or f"-{LOGIN}" in message
 
 
 def login_needs(child: Child) -> bool:
     """True if the user's login depends on this child, which therefore stays until the credentials are gone."""
-    name, kinds = child.metadata.name, (KORC_ROLE_ASSIGNMENT, KORC_ROLE, KORC_USER, KORC_PROJECT, KORC_DOMAIN)
-    return name.endswith(LOGIN) or (child.kind in kinds and not name.endswith(PROBE))
+    name = child.metadata.name
+    if name.endswith(LOGIN):
+        return True
+    kinds = (KORC_ROLE_ASSIGNMENT, KORC_ROLE, KORC_USER, KORC_PROJECT, KORC_DOMAIN)
+    return child.kind in kinds and not name.endswith(PROBE)

@@ -19,20 +19,24 @@ _MOST = 3
 
 
 def other_services(services: Iterable[Child], types: Collection[str], own_id: str) -> list[Child]:
-    """One object for each of the oldest services with one of these types, except the service with `own_id`."""
+    """Returns up to three services that have one of these types and not the id `own_id`, oldest first."""
     by_id: dict[str, Child] = {}
-    for child in sorted(services, key=lambda each: (str(each.metadata.creation_timestamp), each.metadata.name)):
+    for child in sorted(services, key=_age_and_name):
         if child.status.id != own_id and _is_in_catalog(child) and _field(child, "type") in types:
-            by_id.setdefault(child.status.id, child)
+            by_id.setdefault(child.status.id, child)  # several objects may import one service
     return list(by_id.values())[:_MOST]
 
 
 def describe(others: Sequence[Child]) -> str:
-    """The services for a message: `service 'zones' of type 'dns' (Service openstack/zones)`."""
+    """Lists the services for a message: `service 'zones' of type 'dns' (Service openstack/zones)`."""
     return ", ".join(
-        f"service {_field(each, 'name')!r} of type {_field(each, 'type')!r} ({mention(reference_to(each))})"
-        for each in others
+        f"service {_field(other, 'name')!r} of type {_field(other, 'type')!r} ({mention(reference_to(other))})"
+        for other in others
     )
+
+
+def _age_and_name(child: Child) -> tuple[str, str]:
+    return str(child.metadata.creation_timestamp), child.metadata.name
 
 
 def _is_in_catalog(child: Child) -> bool:
@@ -44,6 +48,5 @@ def _is_in_catalog(child: Child) -> bool:
 
 
 def _field(child: Child, name: str) -> str:
-    """The declared value, or for an import the reported one."""
-    declared = child.spec.get("resource") or {}
-    return str(declared.get(name) or child.status.resource.get(name) or "")
+    """Returns a field of the service as the child declares it, or for an import as K-ORC reports it."""
+    return str(korc.declared_resource(child).get(name) or child.status.resource.get(name) or "")

@@ -4,7 +4,7 @@ A write wakes K-ORC, which then makes the resource match the whole spec, and in 
 the resource is gone. So the write follows an import by the child's id. It carries `enabled` as imported, and a resource
 that was renamed or is not found is not written.
 
-K-ORC reports an import in two requests: first the id, then the resource. The id alone permits no write.
+Each `check_` function returns the state that stands in the way of the write, or None.
 """
 
 from __future__ import annotations
@@ -13,138 +13,183 @@ from dataclasses import replace
 
 from workflows.api.child import Child
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, answers, korc
+from workflows.keystone import adoption, answers, korc, probing
 from workflows.keystone.child import state_of, unlatch
-from workflows.keystone.probing import Probed, is_stale, probe_result
-from workflows.reconcile.decision import Act, Write, write
+from workflows.keystone.manifests import with_enabled
+from workflows.keystone.probing import Probed
+from workflows.reconcile.decision import Act, write
 from workflows.reconcile.observed import Body, Seen, mention
 
-
-def once_found_by_id(probed: Probed, child: Child, wanted: Body, seen: Seen, state: ChildState) -> ChildState:
-    """Returns `state` if an import by the child's id finds the resource as K-ORC has left it."""
-    if len(child.status.id) <= answers.LONGEST_ID:  # any other is probed by name
-        by_id = {**probed.probe, "spec": {**probed.probe["spec"], "import": {"id": child.status.id}}}
-        probed = replace(probed, probe=by_id)
-    probe = probe_result(probed, child, seen)
-    if isinstance(probe, ChildState):
-        # Before a wake-up, K-ORC's error on the child remains the cause to report.
-        only_wakes = any(each.act is Act.WAKE for each in state.writes)
-        return replace(state, writes=probe.writes) if only_wakes and probe.phase is Phase.WAITING else probe
-    if probe.status.id != child.status.id:
-        return _until_stale(probed, probe, seen, _not_found(probed, child))
-    return as_imported(probed, child, wanted, probe, seen, state)
+_COMPARED_FIELDS = ("type", "interface", "url")
 
 
-def as_imported(probed: Probed, child: Child, wanted: Body, probe: Child, seen: Seen, state: ChildState) -> ChildState:
-    """Changes `state` so that its write keeps the resource as the probe has found it."""
+def check_before_write(
+    probed: Probed, child: Child, wanted: Body, seen: Seen, failure: ChildState | None = None
+) -> ChildState | None:
+    """Imports the resource by its id. Returns None once a recent import has found it as K-ORC left it.
+
+    failure  K-ORC's error on the child, if the write only wakes K-ORC. The order keeps reporting it during the import
+    """
+    by_id = _with_probe_by_id(probed, child)
+    if waiting := probing.wait_for_probe(by_id, seen, probing.BEFORE_WRITE):
+        if failure is not None and waiting.phase is Phase.WAITING:
+            return replace(failure, writes=waiting.writes)
+        return waiting
+    return (
+        _check_exists(by_id, child, seen)
+        or check_unchanged(by_id, child, wanted, seen)
+        or check_import_is_recent(by_id, seen)
+    )
+
+
+def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    """Compares the resource that the probe has found with the child. Returns None if nobody has changed it by hand."""
+    probe = probed.live_probe(seen)
     if not korc.up_to_date(probe):
-        return _until_stale(probed, probe, seen, _only_id(probed, probe, seen))
+        # K-ORC reports an import in two requests: first the id, then the resource. The id alone permits no write.
+        return _repeating_probe(probed, seen, _only_id_is_known(probed, probe, seen))
+
     if name := adoption.renamed_to(child, wanted, probe):
-        return _until_stale(probed, probe, seen, _renamed(probed, probe, name))
-    if field := _changed_by_hand(child, wanted, probe):
+        return _repeating_probe(probed, seen, _renamed(probed, probe, name))
+
+    if field := _field_changed_by_hand(child, wanted, probe):
         if _predates_last_write(probe, child):
-            return _read_again(probed)  # it has the value that the order itself has replaced
-        return _until_stale(probed, probe, seen, _changed(probed, probe, field))
-    state = _with_enabled(probed, child, wanted, probe, state)
-    if not state.writes:
-        return _until_stale(probed, probe, seen, state)
-    imported_at = korc.latched_since(probe) or seen.now
-    if is_stale(probe, seen) or seen.now - imported_at > answers.TRUST:
+            return _read_again(probed)  # the probe may have the value that the order itself has replaced since
+        return _repeating_probe(probed, seen, _changed(probed, probe, field))
+
+    return _copy_enabled_to_child(probed, child, wanted, seen)
+
+
+def check_import_is_recent(probed: Probed, seen: Seen) -> ChildState | None:
+    """Repeats an import whose result is too old to permit a write."""
+    probe = probed.live_probe(seen)
+    imported_at = korc.reported_at(probe) or seen.now
+    if probing.is_stale(probe, seen) or seen.now - imported_at > answers.TRUST:
         return _read_again(probed)
-    return state
+    return None
 
 
 def while_disabled(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
-    """The last write found the resource disabled. The import is repeated until it is enabled again."""
-    if not (adoption.declares_disabled(child) and child.status.id) or korc.terminal(child) is not None:
+    """Reports a resource that is disabled, and repeats its import until an administrator has enabled it."""
+    if not adoption.declares_disabled(child) or not child.status.id:
         return None
+    if korc.terminal_error(child) is not None:
+        return None  # the error is reported instead
     if not korc.up_to_date(child):
-        message = f"{probed.wording.subject} is disabled, and K-ORC is updating it: {korc.words(child)}"
+        message = f"{probed.wording.subject} is disabled, and K-ORC is updating it: {korc.latest_message(child)}"
         return ChildState(phase=Phase.WAITING, message=message, child=child)
+
+    by_id = _with_probe_by_id(probed, child)
+    obstacle = (
+        probing.wait_for_probe(by_id, seen, probing.BEFORE_WRITE)
+        or _check_exists(by_id, child, seen)
+        or check_unchanged(by_id, child, wanted, seen)
+    )
+    if obstacle:
+        return obstacle
     message = (
         f"{probed.wording.subject} ({child.status.id}) is disabled in Keystone. The order never enables it, and goes on"
         " once an administrator has enabled it, in Keystone or in its K-ORC object."
     )
-    return once_found_by_id(probed, child, wanted, seen, ChildState(phase=Phase.FAILED, message=message))
+    return _repeating_probe(by_id, seen, ChildState(phase=Phase.FAILED, message=message))
 
 
 def if_vanished(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
-    """K-ORC has stopped after a 404, which a gateway may have sent. It is woken if an import finds the resource."""
+    """Handles a child on which K-ORC has stopped after a 404. Returns None for any other child.
+
+    A gateway may have sent that 404, so K-ORC is woken if an import finds the resource.
+    """
     if not korc.vanished(child):
         return None
-    message = f"{probed.wording.subject} is in Keystone after all. K-ORC reads it again."
-    wake = ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
-    state = once_found_by_id(probed, child, wanted, seen, wake)
+    obstacle = check_before_write(probed, child, wanted, seen)
+    if obstacle is None:
+        message = f"{probed.wording.subject} is in Keystone after all. K-ORC reads it again."
+        return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
+
     probe = seen.of(probed.probe)
     if probe is not None and probe.status.id:
-        return state
-    # K-ORC's report stands until an import shows otherwise.
+        return obstacle
+    # The order keeps reporting K-ORC's error until an import shows otherwise.
     reported = state_of(child)
-    return replace(reported, message=f"{reported.message}. {probed.wording.recreate}", writes=state.writes)
+    return replace(reported, message=f"{reported.message}. {probed.wording.recreate}", writes=obstacle.writes)
+
+
+def applying(probed: Probed, child: Child, wanted: Body) -> ChildState:
+    """Returns the waiting state whose write applies this manifest to the child."""
+    message = f"{mention(wanted)} has yet to be brought up to date."
+    update = write(Act.APPLY, wanted, exact=probed.exact)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(update,), child=child)
 
 
 def without_probe(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
-    """Adds the deletion of a probe that no write needs any more."""
+    """Adds to `state` the deletion of a probe that no write needs any more."""
     probe = seen.of(probed.probe)
     if probe is None or probe.deleting or not probed.marks.own(probe.metadata):
         return state
-    return replace(state, writes=(*state.writes, *_drop(probed)))
+    return replace(state, writes=(*state.writes, probed.probe_deletion))
 
 
-def _with_enabled(probed: Probed, child: Child, wanted: Body, probe: Child, state: ChildState) -> ChildState:
-    """Replaces the write of `state` if the child and Keystone differ in `enabled`."""
+def _with_probe_by_id(probed: Probed, child: Child) -> Probed:
+    if len(child.status.id) > answers.LONGEST_ID:
+        return probed  # K-ORC cannot import such an id, so the probe searches by name
+    spec = {**probed.probe["spec"], "import": {"id": child.status.id}}
+    return replace(probed, probe={**probed.probe, "spec": spec})
+
+
+def _check_exists(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+    """Reports a resource that the probe has not found under the child's id. Returns None if it was found."""
+    if probed.live_probe(seen).status.id == child.status.id:
+        return None
+    message = (
+        f"{probed.wording.subject} is gone from Keystone, where it was {child.status.id}, unless a gateway answers 404"
+        f" in Keystone's place. {mention(probed.child)} is left as it is, because K-ORC could adopt another resource."
+        f" If it was deleted: {probed.wording.recreate}"
+    )
+    return _repeating_probe(probed, seen, ChildState(phase=Phase.FAILED, message=message))
+
+
+def _copy_enabled_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    """Writes Keystone's value of `enabled` into the child, or K-ORC would undo it. Returns None if the two agree."""
+    probe = probed.live_probe(seen)
     enabled_in_keystone = probe.status.resource.get("enabled") is True
     enabled_in_child = not adoption.declares_disabled(child)
     if enabled_in_keystone == enabled_in_child:
-        return state
+        return None
     if enabled_in_keystone and not korc.idle(child):
-        return state  # a person has disabled the child, and K-ORC has yet to send that
+        return None  # a person has disabled the child, and K-ORC has yet to send that
     if enabled_in_keystone and _predates_last_write(probe, child):
-        return _read_again(probed)
-    resource = {**wanted["spec"]["resource"], "enabled": enabled_in_keystone}
-    body = {**wanted, "spec": {**wanted["spec"], "resource": resource}}
-    message = f"{mention(wanted)} has yet to be brought up to date."
-    return ChildState(
-        phase=Phase.WAITING, message=message, writes=(write(Act.APPLY, body, exact=probed.exact),), child=child
-    )
+        return _read_again(probed)  # K-ORC may have disabled the resource since
+    if outdated := check_import_is_recent(probed, seen):
+        return outdated
+    return applying(probed, child, with_enabled(wanted, enabled=enabled_in_keystone))
 
 
-def _changed_by_hand(child: Child, wanted: Body, probe: Child) -> str:
-    """A field that the order has neither written nor wants. Empty while K-ORC may still have an earlier value."""
+def _field_changed_by_hand(child: Child, wanted: Body, probe: Child) -> str:
+    """Returns a field whose value in Keystone the order has neither written nor wants, or an empty string."""
     if not korc.up_to_date(child):
-        return ""
-    for field in ("type", "interface", "url"):
-        ours = (child.spec["resource"].get(field), wanted["spec"]["resource"].get(field))
-        if field in probe.status.resource and probe.status.resource[field] not in ours:
+        return ""  # Keystone may still have a value of an earlier spec
+    for field in _COMPARED_FIELDS:
+        own_values = (child.spec["resource"].get(field), wanted["spec"]["resource"].get(field))
+        if field in probe.status.resource and probe.status.resource[field] not in own_values:
             return field
     return ""
 
 
 def _predates_last_write(probe: Child, child: Child) -> bool:
     created_at = probe.metadata.creation_timestamp
-    written_at = korc.latched_since(child)
+    written_at = korc.reported_at(child)
     return created_at is not None and written_at is not None and created_at <= written_at
 
 
-def _only_id(probed: Probed, probe: Child, seen: Seen) -> ChildState:
-    """The second request never succeeds if the resource does not fit K-ORC's definition of the status."""
-    age = seen.now - (probe.metadata.creation_timestamp or seen.now)
-    if age < korc.JUST or korc.retries(probe):
-        message = f"{probed.wording.subject} is being read from Keystone: {korc.words(probe)}"
+def _only_id_is_known(probed: Probed, probe: Child, seen: Seen) -> ChildState:
+    """Waits for the rest of an import. It never comes if the resource does not fit the status in K-ORC's CRD."""
+    if korc.age(probe, seen.now) < korc.RESPONSE_TIME or korc.is_retrying(probe):
+        message = f"{probed.wording.subject} is being read from Keystone: {korc.latest_message(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)
     message = (
         f"{probed.wording.subject} ({probe.status.id}) is not written, because K-ORC cannot report whether it is"
         " enabled. The usual cause is a description that is too long for K-ORC. The order goes on once an administrator"
         " has shortened it in Keystone to 255 characters."
-    )
-    return ChildState(phase=Phase.FAILED, message=message)
-
-
-def _not_found(probed: Probed, child: Child) -> ChildState:
-    message = (
-        f"{probed.wording.subject} is gone from Keystone, where it was {child.status.id}, unless a gateway answers 404"
-        f" in Keystone's place. {mention(probed.child)} is left as it is, because K-ORC could adopt another resource."
-        f" If it was deleted: {probed.wording.recreate}"
     )
     return ChildState(phase=Phase.FAILED, message=message)
 
@@ -165,15 +210,11 @@ def _changed(probed: Probed, probe: Child, field: str) -> ChildState:
     return ChildState(phase=Phase.FAILED, message=message)
 
 
-def _until_stale(probed: Probed, probe: Child, seen: Seen, state: ChildState) -> ChildState:
-    """Repeats the probe behind a state without writes, because K-ORC does not read a resolved import again."""
-    return replace(state, writes=_drop(probed)) if is_stale(probe, seen) else state
+def _repeating_probe(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
+    """Adds the deletion of a stale probe to a state without writes, so that a repair in Keystone is noticed."""
+    return replace(state, writes=probing.repeat_if_stale(probed.probe, probed.live_probe(seen), seen))
 
 
 def _read_again(probed: Probed) -> ChildState:
     message = f"{probed.wording.subject} is read from Keystone again."
-    return ChildState(phase=Phase.WAITING, message=message, writes=_drop(probed))
-
-
-def _drop(probed: Probed) -> tuple[Write, ...]:
-    return (write(Act.DELETE, probed.probe),)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))

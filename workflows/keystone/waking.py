@@ -1,4 +1,4 @@
-"""K-ORC's rules for `workflows.children.waking`.
+"""Decides when K-ORC is woken on a failing child. `workflows.children.waking` explains why that is needed.
 
 K-ORC reconciles a failing object after any change of it. It resets the object's pause only after a success.
 
@@ -22,46 +22,52 @@ _UPDATED = (*adoption.BY_NAME, KORC_ENDPOINT)
 
 
 def failed_at(child: Child) -> datetime | None:
-    """When K-ORC reported the failure that a wake-up may end."""
-    if korc.login_refused(child) or not (korc.retries(child) or inherited_role.blocks(child)):
-        return None
-    return korc.latched_since(child)
+    """Returns when K-ORC began to fail on the child, or None if the child has no failure that a wake-up could end."""
+    if korc.login_refused(child):
+        return None  # Keystone may lock the user out
+    if korc.is_retrying(child) or inherited_role.blocks(child):
+        return korc.reported_at(child)
+    return None
 
 
 def is_retried(child: Child, now: datetime) -> bool:
-    """True if the order wakes the child or clears its latch, and has not done so for hours."""
+    """True if the child is failing and the order still wakes or unlatches it often, as it does in the first hours."""
     if korc.transport_latched(child) and not korc.login_refused(child):
-        return korc.CLEARINGS.go_on(child, now, korc.latched_since(child))
+        return korc.CLEARINGS.go_on(child, now, korc.reported_at(child))
     return WAKE_UPS.go_on(child, now, failed_at(child))
 
 
 def plain_wake_up(child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:
-    """The due wake-up of a child that needs no guard. `removing` is True for a deleted order."""
-    # The search for a service's foreign endpoints needs it Available. No decision guards it during a removal.
-    is_leaving = removing and bool(child.status.id)
-    return _due(child, seen) if is_leaving or not _needs_guard(child) else ()
+    """Returns the write that wakes K-ORC, if one is due and needs no guard. `removing` is True for a deleted order."""
+    if removing and child.status.id:
+        # No decision guards a child during a removal, but the search for foreign endpoints needs its service Available.
+        return _wake_up_if_due(child, seen)
+    if _needs_guard(child):
+        return ()
+    return _wake_up_if_due(child, seen)
 
 
 def guarded_wake_up(child: Child, seen: Seen) -> tuple[Write, ...]:
-    """The due wake-up of a child that needs a guard. The caller applies that guard."""
-    return _due(child, seen) if _needs_guard(child) else ()
+    """Returns the write that wakes K-ORC, if one is due and needs a guard. The caller applies that guard."""
+    return _wake_up_if_due(child, seen) if _needs_guard(child) else ()
 
 
 def _needs_guard(child: Child) -> bool:
     return child.kind in _UPDATED and "resource" in child.spec and not child.deleting
 
 
-def _due(child: Child, seen: Seen) -> tuple[Write, ...]:
+def _wake_up_if_due(child: Child, seen: Seen) -> tuple[Write, ...]:
     if _admin_is_accepted_again(child, seen):
         return (wake(child, seen.now),)
     return wake_if_due(child, seen, failed_at(child))
 
 
 def _admin_is_accepted_again(child: Child, seen: Seen) -> bool:
-    """True if the plane's admin has logged in since the last attempt on this child was refused."""
-    if seen.admin_since is None or not (korc.retries(child) and korc.login_refused(child)):
+    """True if Keystone refused the plane's admin at the last attempt on this child, and has accepted it since."""
+    if seen.admin_since is None:
         return False
-    if korc.has_users_login(child):
+    if not korc.is_retrying(child) or not korc.login_refused(child) or korc.has_users_login(child):
         return False
-    attempts = (korc.latched_since(child), WAKE_UPS.last(child, seen.now))
-    return max(filter(None, attempts), default=seen.now) < seen.admin_since <= seen.now
+    attempts = (korc.reported_at(child), WAKE_UPS.last(child, seen.now))
+    last_attempt = max(filter(None, attempts), default=seen.now)
+    return last_attempt < seen.admin_since <= seen.now

@@ -9,13 +9,12 @@ from functools import partial
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, plain_marks
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, answers, catalog, provisioning
+from workflows.keystone import adoption, answers, catalog, endpoints, korc, provisioning
 from workflows.keystone.catalog import Entry, Suffixes
 from workflows.keystone.child import reasons_by_phase
 from workflows.keystone.declared import ENDPOINTS, PROOFS, REGIONS, SERVICES
@@ -40,7 +39,10 @@ _REASONS = reasons_by_phase(
 
 @dataclass(frozen=True)
 class EntryOrder:
-    """`exclusive` is None if the catalog may have several services of the type."""
+    """The input of `decide`.
+
+    exclusive  the service type, which no other service may have. None if the platform team shares that type
+    """
 
     ref: OrderRef
     entry: Entry
@@ -51,19 +53,27 @@ marks = partial(plain_marks, "catalogentry")
 
 
 def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
-    """Everything but the endpoints of undeclared interfaces."""
+    """Returns a test of a child's name that is False for the endpoints which the spec no longer declares."""
     stem = f"{marks(ref, '').prefix}endpoint-"
-    declared = {each.interface for each in KeystoneCatalogEntrySpec.model_validate(order.spec).endpoints}
-    return lambda name: not name.startswith(stem) or name.removeprefix(stem).removesuffix(_PLAIN) in declared
+    declared = {endpoint.interface for endpoint in KeystoneCatalogEntrySpec.model_validate(order.spec).endpoints}
+
+    def is_declared(name: str) -> bool:
+        if not name.startswith(stem):
+            return True  # it is not an endpoint
+        interface = name.removeprefix(stem).removesuffix(_PLAIN)
+        return interface in declared
+
+    return is_declared
 
 
 def reported_claim(ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None) -> str:
+    """Returns the name of the Lease that claims the order's service type and name."""
     spec = KeystoneCatalogEntrySpec.model_validate(order.spec)
     return claim_name(order.plane_key, "Service", spec.service_type, spec.service_name or ref.name, exact=True)
 
 
 def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.Gate | None:
-    """Every user of the cloud sees the catalog, so the namespace's entry has to allow it explicitly."""
+    """Refuses a namespace without `allowCatalogEntries`, which is needed because all users see the catalog."""
     entry = plane.assignment(order.namespace, order.cluster) if plane else None
     if entry is None or entry.allow_catalog_entries:
         return gates.assignment(order, plane_key, plane)
@@ -76,21 +86,24 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
 
 
 def decide(order: EntryOrder, seen: Seen) -> Decision:
-    """The condition, the status and the next writes."""
+    """Returns the order's condition, status and next writes."""
     entry = order.entry
     children = entry.children
     service = _service(order, seen)
-    states = [service, *catalog.decide_endpoints(entry, service, seen, _type_before_first_endpoint(order, seen))]
-    unserved = unknown.unknown_children(children.marks, seen, partial(_could_make, children))
-    staying = catalog.kept_endpoints(entry, seen) | {child.metadata.name for child in unserved}
-    swept = decide_removal((ENDPOINTS,), children.marks, children.plane, seen, staying.__contains__)
+    type_check = _type_before_first_endpoint(order, seen)
+    states = [service, *catalog.decide_endpoints(entry, service, seen, type_check)]
+
+    unknown_children = unknown.unknown_children(children.marks, seen, partial(_could_make, children))
+    staying = catalog.kept_endpoints(entry, seen) | {child.metadata.name for child in unknown_children}
+    swept = decide_removal((ENDPOINTS,), children.marks, children.plane, seen, lambda name: name in staying)
+
     decision = catalog.decide_condition(entry, states, swept, seen, reasons.CATALOG_READY, _REASONS)
     fields = _fields(entry, seen)
     if decision.verdict.status:
         fields["serviceName"] = entry.name
     decision = replace(decision, writes=(*decision.writes, *_finished_probes(order, states, seen)), fields=fields)
-    remarks = unknown.describe(unknown.mentions(unserved)), catalog.describe_plain(entry, seen)
-    return unknown.with_remarks(decision, *remarks)
+    on_unknown_children = unknown.describe(unknown.mentions(unknown_children))
+    return unknown.with_remarks(decision, on_unknown_children, catalog.describe_plain(entry, seen))
 
 
 def _could_make(children: Manifests, child: Child) -> bool:
@@ -98,15 +111,17 @@ def _could_make(children: Manifests, child: Child) -> bool:
     suffix = child.metadata.name.removeprefix(children.marks.prefix)
     if suffix in ("service", "region") or suffix.endswith(answers.PROBE):
         return True
-    is_of_own_service = (child.spec.get("resource") or {}).get("serviceRef") == children.name("service")
+    is_of_own_service = korc.declared_resource(child).get("serviceRef") == children.name("service")
     return is_of_own_service and bool(re.fullmatch(f"endpoint-(public|internal|admin)({_PLAIN})?", suffix))
 
 
 def _service(order: EntryOrder, seen: Seen) -> ChildState:
-    """A Service that exists keeps its type, even if the type has been reserved or taken since."""
-    is_new = seen.of(order.entry.service) is None
-    if is_new and order.exclusive and not (free := service_type.decide_new(order.ref, order.exclusive, seen)).ready:
-        return free
+    """Returns the state of the Service, which is created only once its type and its name are free."""
+    # A Service that exists keeps its type, even if the type has been reserved or taken since.
+    if order.exclusive is not None and seen.of(order.entry.service) is None:
+        type_state = service_type.decide_new(order.ref, order.exclusive, seen)
+        if not type_state.ready:
+            return type_state
     probed = order.entry.probed(
         remedy="An order never takes over a service: order under another serviceName.",
         recreate="Delete this order and create it again.",
@@ -115,11 +130,10 @@ def _service(order: EntryOrder, seen: Seen) -> ChildState:
 
 
 def _type_before_first_endpoint(order: EntryOrder, seen: Seen) -> ChildState:
-    """The first endpoint needs the type to be still unused."""
+    """Searches for the type again before the first endpoint. The state is READY if no other service has it."""
     entry = order.entry
     service = entry.own(entry.service, seen)
-    own = (each for each in seen.of_kind(KORC_ENDPOINT) if entry.children.marks.own(each.metadata))
-    if order.exclusive is None or service is None or any("resource" in each.spec for each in own):
+    if order.exclusive is None or service is None or endpoints.managed_endpoints(entry.children, seen):
         return ChildState(phase=Phase.READY)
     return service_type.decide_unused(order.exclusive, service.status.id, seen)
 
@@ -127,23 +141,25 @@ def _type_before_first_endpoint(order: EntryOrder, seen: Seen) -> ChildState:
 def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Seen) -> list[Write]:
     """Deletes the searches for the type once the Service or the first endpoint that they were made for exists."""
     children = order.entry.children
-    unsettled = any(each.phase in (Phase.REFUSED, Phase.COLLISION, Phase.PROBING) for each in states)
+    unsettled = any(state.phase in (Phase.REFUSED, Phase.COLLISION, Phase.PROBING) for state in states)
     if unsettled or seen.of(order.entry.service) is None:
         return []
-    return [
-        write(Act.DELETE, reference_to(child))
-        for child in seen.children.values()
-        if child.metadata.name.startswith(children.name(service_type.STEM))
-        and child.metadata.name.endswith(answers.PROBE)
-        and children.marks.own(child.metadata)
-        and not child.deleting
-    ]
+    deletions = []
+    for child in seen.children.values():
+        name = child.metadata.name
+        is_search = name.startswith(children.name(service_type.STEM)) and name.endswith(answers.PROBE)
+        if is_search and children.marks.own(child.metadata) and not child.deleting:
+            deletions.append(write(Act.DELETE, reference_to(child)))
+    return deletions
 
 
 def _fields(entry: Entry, seen: Seen) -> dict[str, object]:
+    """Returns the status fields with the Keystone ids of the service and of its endpoints."""
     rows = []
     for declared in entry.endpoints:
-        id_ = entry.endpoint_id(declared, seen)
-        rows.append({"interface": declared.interface, **({"id": id_} if id_ else {})})
+        row: dict[str, str] = {"interface": declared.interface}
+        if endpoint_id := entry.endpoint_id(declared, seen):
+            row["id"] = endpoint_id
+        rows.append(row)
     service_id = adoption.reported_id(entry.own(entry.service, seen), entry.service, seen.ids)
     return {"serviceID": service_id or None, "endpoints": rows or None}

@@ -7,18 +7,19 @@ for again before its first endpoint.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from workflows.api.child import Child
 from workflows.api.controlplane import PLANE_TYPES
-from workflows.api.kinds import KORC_SERVICE, LEASE
+from workflows.api.kinds import KORC_SERVICE
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, as_declared, foreign_or_deleting
 from workflows.keystone import adoption, answers, korc
 from workflows.keystone.manifests import imported
-from workflows.keystone.probing import is_spent, is_stale
-from workflows.reconcile.decision import Act, Write, write
-from workflows.reconcile.naming import CLAIMS, claim_name
+from workflows.keystone.probing import claiming, has_lost_resource, repeat_if_stale
+from workflows.reconcile.decision import Act, write
+from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.order import OrderRef
 
@@ -32,7 +33,11 @@ _REMEDY = "An order never takes over a service type: order another type, or ask 
 
 @dataclass(frozen=True)
 class ServiceType:
-    """`names` has the official name of the type, and then its aliases."""
+    """Builds the searches for a service type, and the name of its claim.
+
+    declared  the type as the order spells it, such as `volumev3`
+    names     its official name, such as `block-storage`, and then its aliases
+    """
 
     children: Manifests
     declared: str
@@ -48,24 +53,24 @@ class ServiceType:
 
     @property
     def answer(self) -> Body:
-        """The proof that follows the searches."""
+        """Returns the import that follows the searches, and proves that Keystone has answered them."""
         plane = self.children.plane
         name = self.children.name(f"{STEM}s{answers.PROBE}")
         return answers.proof(name, KORC_SERVICE, self.children.marks, plane, plane.cred_ref)
 
 
 def decide_new(order: OrderRef, type_: ServiceType, seen: Seen) -> ChildState:
-    """READY once an order without a Service holds the claim on a type that the catalog lacks."""
+    """Searches for the type and claims it, before the Service is created. The state is READY once both are done."""
     plane = type_.children.plane
     if type_.names[0] in PLANE_TYPES:
         message = f"ControlPlane {plane.key} reserves the service type {type_.declared!r} for itself. {_REMEDY}"
         return ChildState(phase=Phase.COLLISION, message=message)
-    if not (unused := decide_unused(type_, "", seen)).ready:
+    unused = decide_unused(type_, "", seen)
+    if not unused.ready:
         return unused
     holder = seen.claims.get(type_.claim)
     if holder is None:
-        body = {"metadata": {"labels": {CLAIMS: "servicetype"}}}
-        claim = Write(act=Act.CLAIM, kind=LEASE, namespace=plane.namespace, name=type_.claim, body=body)
+        claim = claiming(plane.namespace, type_.claim, "servicetype")
         return ChildState(phase=Phase.WAITING, message="The service type is about to be claimed.", writes=(claim,))
     if holder != order.workflow_id:
         lease = f"Lease {plane.namespace}/{type_.claim}"
@@ -75,38 +80,61 @@ def decide_new(order: OrderRef, type_: ServiceType, seen: Seen) -> ChildState:
 
 
 def decide_unused(type_: ServiceType, own_id: str, seen: Seen) -> ChildState:
-    """READY once Keystone has shown that no service has the type or an alias, except the one with `own_id`."""
+    """Searches the catalog for the type and its aliases. The state is READY if no other service has one of them.
+
+    own_id  the id of the order's own service, or empty if it has none yet
+    """
     message = f"Checking whether the catalog has a service of type {type_.declared!r}"
     searches = {name: type_.search(name, own_id) for name in type_.names}
-    for body in (*searches.values(), type_.answer):
-        obstacle = foreign_or_deleting(live, type_.children.marks) if (live := seen.of(body)) else None
-        if obstacle is not None and obstacle.phase is Phase.REFUSED:
-            return obstacle
-    found = {name: live for name, body in searches.items() if (live := seen.of(body)) and not live.deleting}
+    if foreign := _first_foreign([*searches.values(), type_.answer], type_.children, seen):
+        return foreign
+
+    running = {}
+    for name, body in searches.items():
+        live = seen.of(body)
+        if live is not None and not live.deleting:
+            running[name] = live
+
     outdated = [
-        write(Act.DELETE, searches[name])
-        for name, live in found.items()
-        if not as_declared(live, searches[name]) or is_spent(live)
+        name for name, live in running.items() if not as_declared(live, searches[name]) or has_lost_resource(live)
     ]
     if outdated:
-        return ChildState(phase=Phase.PROBING, message=f"{message}.", writes=tuple(outdated))
-    for name, live in found.items():
-        if korc.read_probe(live) is korc.Probe.RESOLVED and not (own_id and live.status.id == own_id):
-            again = (write(Act.DELETE, searches[name]),) if is_stale(live, seen) else ()
-            return ChildState(phase=Phase.COLLISION, message=_taken(type_, name, live), writes=again)
-    pending = [
-        live
-        for name, live in found.items()
-        if not (live.status.id if own_id and name == type_.declared else korc.pending_external(live))
-    ]
+        deletions = tuple(write(Act.DELETE, searches[name]) for name in outdated)
+        return ChildState(phase=Phase.PROBING, message=f"{message}.", writes=deletions)
+
+    for name, live in running.items():
+        has_found_own = bool(own_id) and live.status.id == own_id
+        if korc.read_probe(live) is korc.Probe.RESOLVED and not has_found_own:
+            writes = repeat_if_stale(searches[name], live, seen)
+            return ChildState(phase=Phase.COLLISION, message=_describe_taken(type_, name, live), writes=writes)
+
+    pending = [live for name, live in running.items() if not _has_expected_result(type_, name, live, own_id)]
     state = answers.decide_absent([*searches.values()], type_.answer, message, seen, empty=not pending)
     if state.ready:
         return state
-    return replace(state, phase=Phase.PROBING, child=next(iter(pending), seen.of(type_.answer)))
+    waited_on = pending[0] if pending else seen.of(type_.answer)
+    return replace(state, phase=Phase.PROBING, child=waited_on)
 
 
-def _taken(type_: ServiceType, name: str, search: Child) -> str:
+def _first_foreign(bodies: Sequence[Body], children: Manifests, seen: Seen) -> ChildState | None:
+    """Refuses the first foreign object that has the name of one of these imports."""
+    for body in bodies:
+        live = seen.of(body)
+        if live is not None and not children.marks.own(live.metadata):
+            return foreign_or_deleting(live, children.marks)
+    return None
+
+
+def _has_expected_result(type_: ServiceType, name: str, search: Child, own_id: str) -> bool:
+    """True once the search for `name` has found the order's own service if it should, and otherwise nothing."""
+    if own_id and name == type_.declared:
+        return bool(search.status.id)
+    return korc.pending_external(search)
+
+
+def _describe_taken(type_: ServiceType, name: str, search: Child) -> str:
     service = search.status.resource.get("name", "")
-    which = f"the service {service!r}" if service and not service.startswith(adoption.INTERIM) else "another service"
+    has_real_name = bool(service) and not service.startswith(adoption.INTERIM)
+    which = f"the service {service!r}" if has_real_name else "another service"
     alias = "" if name == type_.declared else f", which clients treat as {type_.declared!r}"
     return f"The catalog has {which} of type {name!r}{alias}. {_REMEDY}"

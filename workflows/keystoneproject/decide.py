@@ -26,11 +26,11 @@ _REASONS = reasons_by_phase(
 
 
 def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:
-    """The order's condition, status and next writes. `name` is the project's effective name."""
+    """Returns the order's condition, status and next writes. `name` is the project's name in Keystone."""
     children = Manifests(manifests.marks(order), plane)
     live = children.own(KORC_PROJECT, "project", seen)
-    if _reserved(plane, name):
-        return Decision(verdict=_refusal(plane, name, made_it=live is not None))
+    if _is_reserved(plane, name):
+        return Decision(verdict=_reserved_verdict(plane, name, is_own=live is not None))
     state = provisioning.decide_probed(order, _project(children, name), seen)
     if not state.ready or live is None:
         return replace(blocked(reasons.PROJECT_READY, plane, state, _REASONS), writes=state.writes)
@@ -41,7 +41,7 @@ def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decis
 
 
 def _project(children: Manifests, name: str) -> probing.Probed:
-    """The managed Project behind its probe."""
+    """Describes the Project, the probe that searches for its name first, and the claim on that name."""
     return probing.Probed(
         child=manifests.project(children, name),
         probe=manifests.probe(children, name),
@@ -57,9 +57,9 @@ def _project(children: Manifests, name: str) -> probing.Probed:
     )
 
 
-def _refusal(plane: ControlPlane, name: str, *, made_it: bool) -> Verdict:
+def _reserved_verdict(plane: ControlPlane, name: str, *, is_own: bool) -> Verdict:
     remedy = "delete this order and create one with another projectName."
-    if made_it:  # the project has become the plane's admin project since
+    if is_own:  # the project has become the plane's admin project since
         remedy = (
             "this order has made the project, and deleting the order would delete it: give the plane's"
             " spec.korc.adminCredential another projectName first."
@@ -68,6 +68,6 @@ def _refusal(plane: ControlPlane, name: str, *, made_it: bool) -> Verdict:
     return not_ready(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS)
 
 
-def _reserved(plane: ControlPlane, name: str) -> bool:
-    taken = (plane.admin_project, *(f"service-{service}" for service in BUILT_IN_SERVICES))
-    return keystone_name_key(name) in {keystone_name_key(each) for each in taken}
+def _is_reserved(plane: ControlPlane, name: str) -> bool:
+    reserved = (plane.admin_project, *(f"service-{service}" for service in BUILT_IN_SERVICES))
+    return keystone_name_key(name) in map(keystone_name_key, reserved)

@@ -1,4 +1,4 @@
-"""Names and manifests of a KeystoneProject's children.
+"""Builds the names and manifests of a KeystoneProject's children.
 
 A manifest is complete and deterministic, so applying it twice changes nothing.
 """
@@ -21,21 +21,23 @@ marks = partial(plain_marks, "project")
 
 
 def project(children: Manifests, name: str) -> Body:
-    """The managed K-ORC Project. A KeystoneRoleAssignment names it as its projectRef."""
+    """Returns the managed K-ORC Project. A KeystoneRoleAssignment names it as its projectRef."""
     return managed(children, KORC_PROJECT, "project", {"name": name, "domainRef": children.plane.domain_handle})
 
 
 def probe(children: Manifests, name: str) -> Body:
-    """The import that checks whether the project exists already."""
+    """Returns the import that checks whether the project exists already."""
     return imported(children, KORC_PROJECT, "project-probe", {"name": name, "domainRef": children.plane.domain_handle})
 
 
 def claim(plane: ControlPlane, name: str) -> str:
-    """The Lease that claims this project name in the plane's admin domain."""
+    """Returns the name of the Lease that claims this project name in the plane's admin domain."""
     return claim_name(plane.key, "Project", plane.admin_domain, name)
 
 
 def reported_claim(_ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None) -> str:
-    """The Lease for the project in the order's status; empty if the status has no project."""
-    made = KeystoneProjectStatus.model_validate(order.status)
-    return claim_name(order.plane_key, "Project", made.domain_name, made.project_name) if made.project_id else ""
+    """Returns the name of the Lease that claims the project in the order's status, if the status has one."""
+    status = KeystoneProjectStatus.model_validate(order.status)
+    if not status.project_id:
+        return ""
+    return claim_name(order.plane_key, "Project", status.domain_name, status.project_name)

@@ -14,14 +14,14 @@ from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.children.removal import decide_removal
 from workflows.children.state import Phase, blocking, writes_of
-from workflows.keystone import binding, membership
+from workflows.keystone import binding, korc, membership
 from workflows.keystone.answers import PROBE
 from workflows.keystone.child import blocked, decide_child
 from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROOFS
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.revocation import revocations
 from workflows.keystoneroleassignment import manifests, reasons
-from workflows.keystoneroleassignment.group import decide_group, imports_another, key
+from workflows.keystoneroleassignment.group import decide_group, group_key, imports_another
 from workflows.reconcile import unknown
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
@@ -46,24 +46,28 @@ References = Mapping[str, Sequence[Body]]
 
 
 def group_of(spec: Body, plane: ControlPlane) -> Group | None:
-    """The group of an order, with its domain. None if the order is for a user."""
+    """Returns the group that an order names, with its domain, or None if the order is for a user."""
     if "group" not in spec:
         return None
     return Group.model_validate(spec["group"]).with_default(plane.admin_domain)
 
 
-def not_allowed(inputs: StepInput) -> Verdict | None:
+def check_consent(inputs: StepInput) -> Verdict | None:
+    """Refuses a role or a group that the plane does not allow for the order's namespace."""
     return _role_not_allowed(inputs) or _group_not_allowed(inputs)
 
 
 def _role_not_allowed(inputs: StepInput) -> Verdict | None:
-    """The role must be in `allowedRoles` of the order's entry, spelled exactly."""
-    ref, plane, role = inputs.ref, inputs.admitted_plane, inputs.order.spec["role"]
+    """Refuses a role that is not, with exactly this spelling, in `allowedRoles` of the namespace's entry."""
+    ref = inputs.ref
+    plane = inputs.admitted_plane
+    role = inputs.order.spec["role"]
     entry = plane.assignment(ref.namespace, ref.cluster)
     allowed = entry.allowed_roles if entry else ()
     if role in allowed:
         return None
-    admitted, refused = (json.dumps(roles, ensure_ascii=False) for roles in (allowed, [role]))
+    admitted = json.dumps(allowed, ensure_ascii=False)
+    refused = json.dumps([role], ensure_ascii=False)
     return _refuse(
         reasons.NOT_ALLOWED,
         f'ControlPlane {plane.key} admits roles {admitted} for namespace "{ref.namespace}" on {ref.location}, not'
@@ -72,11 +76,12 @@ def _role_not_allowed(inputs: StepInput) -> Verdict | None:
 
 
 def _group_not_allowed(inputs: StepInput) -> Verdict | None:
-    """The group and its domain must be in `allowedGroups` of the order's entry, spelled exactly."""
-    ref, plane = inputs.ref, inputs.admitted_plane
+    """Refuses a group that is not, with this exact name and domain, in `allowedGroups` of the namespace's entry."""
+    ref = inputs.ref
+    plane = inputs.admitted_plane
     group = group_of(inputs.order.spec, plane)
     entry = plane.assignment(ref.namespace, ref.cluster)
-    allowed = [each.with_default(plane.admin_domain) for each in entry.allowed_groups] if entry else []
+    allowed = [listed.with_default(plane.admin_domain) for listed in entry.allowed_groups] if entry else []
     if group is None or group in allowed:
         return None
     message = (
@@ -94,113 +99,141 @@ def _group_not_allowed(inputs: StepInput) -> Verdict | None:
     return _refuse(reasons.GROUP_NOT_ALLOWED, message)
 
 
-def refusal(inputs: StepInput, references: References) -> Verdict | None:
+def check_order(inputs: StepInput, references: References) -> Verdict | None:
+    """Refuses an order whose user or project is not ready, that repeats an older one, or whose role is too long."""
     return (
-        membership.refusal(reasons.ASSIGNMENT_READY, inputs, references)
+        membership.check_references(reasons.ASSIGNMENT_READY, inputs, references)
         or _duplicate(inputs, references)
         or _too_long(inputs.order.spec["role"])
     )
 
 
 def decide(role: str, children: Manifests, member: Membership | GroupMembership, seen: Seen) -> Decision:
-    """The order's condition, status and next writes."""
-    if KORC_ROLE_ASSIGNMENT in seen.unserved:
-        return Decision(
-            verdict=not_ready(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {binding.UNSERVED}.")
-        )
+    """Returns the order's condition, status and next writes."""
     group = member.group if isinstance(member, GroupMembership) else None
-    if group and KORC_KEYSTONE_GROUP in seen.unserved:
-        message = f"The management cluster does not serve Group ({KORC_GROUP}/v1alpha1). Install K-ORC's definition."
-        return Decision(verdict=_refuse(reasons.ERROR, message))
-    wanted, joined = manifests.assignment(children, member), manifests.joined(children, member)
-    unserved = unknown.unknown_children(children.marks, seen, partial(_could_make, children))
-    if _left_by_another(role, children, wanted, seen) or (group and imports_another(group, children, seen)):
-        own = {children.name(suffix) for suffix in _SUFFIXES.values()}
-        spared = unknown.names_to_keep(unserved, must_go=own.__contains__)
-        removing = decide_removal(CHILDREN, children.marks, children.plane, seen, spared.__contains__)
-        message = (
-            "An earlier order of this name has left another assignment. The order waits for"
-            f" {'; '.join(removing.left)}."
-        )
-        verdict = not_ready(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
-        return Decision(verdict=verdict, writes=removing.writes, fields=dict.fromkeys(joined), linger=True)
-    if group and not (found := decide_group(group, wanted, children, seen)).ready:
-        return replace(blocked(reasons.ASSIGNMENT_READY, children.plane, found, _GROUP_REASONS), writes=found.writes)
+    if unserved := _check_kinds_are_served(role, group, seen):
+        return Decision(verdict=unserved)
+
+    wanted = manifests.assignment(children, member)
+    joined = manifests.joined(children, member)
+    unknown_children = unknown.unknown_children(children.marks, seen, partial(_could_make, children))
+    if _is_left_by_earlier_order(role, group, wanted, children, seen):
+        return replace(_remove_leftovers(children, unknown_children, seen), fields=dict.fromkeys(joined))
+
+    if group is not None:
+        group_state = decide_group(group, wanted, children, seen)
+        if not group_state.ready:
+            decision = blocked(reasons.ASSIGNMENT_READY, children.plane, group_state, _GROUP_REASONS)
+            return replace(decision, writes=group_state.writes)
+
+    # A new assignment is created at once, and K-ORC waits for the role. The joined ids matter only once it exists.
     assignment = decide_child(wanted, children.marks, seen, joined if seen.of(wanted) else None)
     states = binding.decide_binding(manifests.role(children, role), wanted, assignment, children.marks, seen)
-    probes = decide_removal(
-        CHILDREN, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE)
-    ).writes
+    cleanup = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE))
     if blocker := blocking(states):
         decision = blocked(reasons.ASSIGNMENT_READY, children.plane, blocker, _REASONS)
-        return replace(decision, writes=(*probes, *writes_of(states)))
-    bound = assignment.child.status.resource if assignment.child else {}
+        return replace(decision, writes=(*cleanup.writes, *writes_of(states)))
+
+    ids = assignment.child.status.resource if assignment.child else {}
     message = f"Role {role!r} is assigned to {member}."
     assigned = Decision(
         verdict=Verdict(type=reasons.ASSIGNMENT_READY, status=True, reason=reasons.ASSIGNED, message=message),
-        writes=probes,
-        fields={field: bound[field] for field in joined if bound.get(field)},
+        writes=cleanup.writes,
+        fields={field: ids[field] for field in joined if ids.get(field)},
     )
-    return unknown.with_remarks(assigned, unknown.describe(unknown.mentions(unserved)))
+    return unknown.with_remarks(assigned, unknown.describe(unknown.mentions(unknown_children)))
+
+
+def _check_kinds_are_served(role: str, group: Group | None, seen: Seen) -> Verdict | None:
+    """Refuses the order if the management cluster lacks a CRD of K-ORC that it needs."""
+    if KORC_ROLE_ASSIGNMENT in seen.unserved:
+        return not_ready(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {binding.UNSERVED}.")
+    if group is not None and KORC_KEYSTONE_GROUP in seen.unserved:
+        message = f"The management cluster does not serve Group ({KORC_GROUP}/v1alpha1). Install K-ORC's definition."
+        return _refuse(reasons.ERROR, message)
+    return None
 
 
 def _could_make(children: Manifests, child: Child) -> bool:
+    """True if some spec leads to this child."""
     name = child.metadata.name
     return _SUFFIXES.get(child.kind) == name.removeprefix(children.marks.prefix) or name.endswith(PROBE)
 
 
-def _left_by_another(role: str, children: Manifests, wanted: Body, seen: Seen) -> bool:
-    """True if the children are for another role, user or project, or are being revoked.
+def _is_left_by_earlier_order(role: str, group: Group | None, wanted: Body, children: Manifests, seen: Seen) -> bool:
+    """True if the children are for another role, user, group or project, or are being revoked.
 
-    They outlive an order whose finalizer was removed by hand. K-ORC keeps the id of an import whose filter changes.
+    Children outlive an order whose finalizer was removed by hand. They cannot be edited for the next order of that
+    name, because K-ORC keeps the id of an import whose filter changes.
     """
-    imported, bound = children.own(KORC_ROLE, "role", seen), children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
-    names = (
-        (imported.spec["import"].get("filter", {}).get("name"), imported.status.resource.get("name"))
-        if imported
-        else ()
+    if _imports_another_role(role, children, seen):
+        return True
+    if group is not None and imports_another(group, children, seen):
+        return True
+    assignment = children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
+    if assignment is not None and not includes(korc.declared_resource(assignment), wanted["spec"]["resource"]):
+        return True
+    return bool(revocations(children.marks, seen))
+
+
+def _imports_another_role(role: str, children: Manifests, seen: Seen) -> bool:
+    imported = children.own(KORC_ROLE, "role", seen)
+    if imported is None:
+        return False
+    names = (korc.import_filter(imported).get("name"), imported.status.resource.get("name"))
+    return any(keystone_name_key(name) != keystone_name_key(role) for name in names if name)
+
+
+def _remove_leftovers(children: Manifests, unknown_children: Sequence[Child], seen: Seen) -> Decision:
+    """Removes the children of an earlier order of this name. Those that no spec leads to stay if they can."""
+    own_names = {children.name(suffix) for suffix in _SUFFIXES.values()}
+    kept = unknown.names_to_keep(unknown_children, must_go=lambda name: name in own_names)
+    removing = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: name in kept)
+    message = (
+        f"An earlier order of this name has left another assignment. The order waits for {'; '.join(removing.left)}."
     )
-    other_role = any(keystone_name_key(name) != keystone_name_key(role) for name in names if name)
-    other_member = bound is not None and not includes(bound.spec.get("resource") or {}, wanted["spec"]["resource"])
-    return other_role or other_member or bool(revocations(children.marks, seen))
+    verdict = not_ready(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
+    return Decision(verdict=verdict, writes=removing.writes, linger=True)
 
 
-def bound_by_another(inputs: StepInput, references: References) -> bool:
-    """True if an order that stays has bound the same role.
+def granted_by_another(inputs: StepInput, references: References) -> bool:
+    """True if another order, which is not being deleted, has granted the same role.
 
-    Creation times have whole seconds, so an order that has bound its role can become the duplicate of a later one.
+    Creation times have whole seconds, so an order that has granted its role can become the duplicate of a later one.
     """
-    return any(
-        (each.get("status") or {}).get("roleID")
-        and each["metadata"]["name"] != inputs.ref.name
-        and not each["metadata"].get("deletionTimestamp")
-        for each in _same_role(inputs, references)
-    )
+    for order in membership.granted(_same_role(inputs, references)):
+        meta = order["metadata"]
+        if meta["name"] != inputs.ref.name and not meta.get("deletionTimestamp"):
+            return True
+    return False
 
 
 def _same_role(inputs: StepInput, references: References) -> list[Body]:
+    """Returns the orders for the same role of the same user or group on the same project, including this one."""
     role = keystone_name_key(inputs.order.spec["role"])
-    siblings = [each for each in references["siblings"] if keystone_name_key(each["spec"]["role"]) == role]
-    return [each for each in siblings if _same_group(inputs, each)]
+    siblings = [order for order in references["siblings"] if keystone_name_key(order["spec"]["role"]) == role]
+    return [order for order in siblings if _same_actor(inputs, order)]
 
 
-def _same_group(inputs: StepInput, sibling: Body) -> bool:
-    """True also if both orders are for a user, because a user's siblings have the same user."""
-    own = group_of(inputs.order.spec, inputs.admitted_plane)
-    other = group_of(sibling["spec"], inputs.admitted_plane)
-    if own is None or other is None:
+def _same_actor(inputs: StepInput, sibling: Body) -> bool:
+    """True if both orders are for the same user, or for the same group."""
+    own_group = group_of(inputs.order.spec, inputs.admitted_plane)
+    other_group = group_of(sibling["spec"], inputs.admitted_plane)
+    if own_group is None or other_group is None:
+        return True  # siblings have the same `userRef`
+    if group_key(own_group) == group_key(other_group):
         return True
-    # After a rename in Keystone, two names have led to one group.
-    id_ = inputs.order.status.get("groupID")
-    return key(own) == key(other) or (id_ is not None and id_ == (sibling.get("status") or {}).get("groupID"))
+    # After a rename in Keystone, two names can lead to one group.
+    own_id = inputs.order.status.get("groupID")
+    return own_id is not None and own_id == (sibling.get("status") or {}).get("groupID")
 
 
 def _duplicate(inputs: StepInput, references: References) -> Verdict | None:
-    """The oldest order binds, because deleting either of two would unbind the role for both."""
-    ages = (
-        (each["metadata"]["creationTimestamp"], each["metadata"]["name"]) for each in _same_role(inputs, references)
-    )
-    _, oldest = min(ages, default=("", inputs.ref.name))
+    """Refuses all but the oldest order for one role, because deleting either of two would withdraw it for both."""
+    metadata = [order["metadata"] for order in _same_role(inputs, references)]
+    if not metadata:
+        return None
+    oldest = min(metadata, key=lambda meta: (meta["creationTimestamp"], meta["name"]))["name"]
     if oldest == inputs.ref.name:
         return None
     actor = "group" if "group" in inputs.order.spec else "user"
@@ -212,8 +245,10 @@ def _duplicate(inputs: StepInput, references: References) -> Verdict | None:
 
 
 def _too_long(role: str) -> Verdict | None:
+    if len(role) <= LONGEST_ROLE:
+        return None
     message = f"spec.role has {len(role)} characters, and K-ORC accepts at most {LONGEST_ROLE}; order another role."
-    return _refuse(reasons.ERROR, message) if len(role) > LONGEST_ROLE else None
+    return _refuse(reasons.ERROR, message)
 
 
 def _refuse(reason: str, message: str) -> Verdict:

@@ -2,7 +2,8 @@
 
 The consent is given to a name, and Keystone's search for a name is loose. MariaDB ignores accents, and LDAP ignores
 repeated blanks and may match a second name of the entry. So an import counts only if the name that Keystone reports
-differs from the ordered one in nothing but case. Two orders that reach one group therefore have the same `key`.
+differs from the ordered one in nothing but case. Two orders that reach one group therefore have the same
+`group_key`.
 """
 
 from __future__ import annotations
@@ -20,16 +21,16 @@ from workflows.reconcile.decision import Act, write
 from workflows.reconcile.observed import Body, Seen
 
 _NO_SUCH_GROUP = "Could not find group"
-"""Keystone's own words. A gateway's 404 lacks them."""
+"""The text of Keystone's own 404, which a gateway's 404 lacks."""
 
 
-def key(group: Group) -> tuple[str, str]:
-    """Equal for all spellings by which an order can reach the group."""
+def group_key(group: Group) -> tuple[str, str]:
+    """Returns a key that is the same for all spellings by which an order can reach the group."""
     return _without_case(group.name), _without_case(group.domain_name)
 
 
 def decide_group(group: Group, assignment: Body, children: Manifests, seen: Seen) -> ChildState:
-    """READY once both imports have found what the order names. The assignment must not be written before."""
+    """Imports the domain and then the group. The assignment must not be written before the state is READY."""
     domain = manifests.domain(children, group)
     state = decide_child(domain, children.marks, seen)
     state = binding.repeat_if_lost(state, domain, assignment, children.marks, seen) or state
@@ -45,7 +46,7 @@ def decide_group(group: Group, assignment: Body, children: Manifests, seen: Seen
         return state
 
     live = seen.of(assignment)
-    is_gone = live is not None and _NO_SUCH_GROUP in korc.words(live)
+    is_gone = live is not None and _NO_SUCH_GROUP in korc.latest_message(live)
     if is_gone and not korc.just_fetched(state.child, seen.now):
         # K-ORC would try the former id forever, also if the group is created again.
         message = f"The {group} was deleted in Keystone before it got the role. The search is repeated."
@@ -58,7 +59,7 @@ def imports_another(group: Group, children: Manifests, seen: Seen) -> bool:
     for wanted in (manifests.domain(children, group), manifests.group(children, group)):
         live = seen.of(wanted)
         if live is not None and children.marks.own(live.metadata):
-            searched = (live.spec.get("import") or {}).get("filter", {}).get("name", "")
+            searched = korc.import_filter(live).get("name", "")
             if _without_case(searched) != _without_case(wanted["spec"]["import"]["filter"]["name"]):
                 return True
     return False
@@ -72,16 +73,16 @@ def _as_named(state: ChildState, name: str, described: str) -> ChildState:
         # K-ORC takes a failed search for an empty one.
         message = f"Keystone has no {described}, or could not be searched. The order goes on once it is found."
         return replace(state, message=message)
-    found = state.child.status.resource.get("name", "")
-    if state.ready and _without_case(found) != _without_case(name):
+    reported_name = state.child.status.resource.get("name", "")
+    if state.ready and _without_case(reported_name) != _without_case(name):
         message = (
-            f"Keystone's match for the {described} is named {found!r}. Delete this order. If that is the one you"
-            " mean, have it allowed in this spelling, and order it so."
+            f"Keystone's match for the {described} is named {reported_name!r}. Delete this order. If that is the one"
+            " you mean, have it allowed in this spelling, and order it so."
         )
         return replace(state, phase=Phase.COLLISION, message=message)
     return state
 
 
 def _without_case(name: str) -> str:
-    """An accented letter has two encodings, which look the same."""
+    """Returns the name in lower case, with one encoding for each accented letter."""
     return unicodedata.normalize("NFC", name).lower()

@@ -1,4 +1,4 @@
-"""Names and manifests of a KeystoneRoleAssignment's children."""
+"""Builds the names and manifests of a KeystoneRoleAssignment's children."""
 
 from __future__ import annotations
 
@@ -34,13 +34,14 @@ def group(children: Manifests, named: Group) -> Body:
 
 
 def assignment(children: Manifests, membership: Membership | GroupMembership) -> Body:
+    """Returns the RoleAssignment. It has a `roleRef` for the `roleID` of `joined`, and likewise for the others."""
     references = joined(children, membership)
     resource = {f"{field.removesuffix('ID')}Ref": body["metadata"]["name"] for field, body in references.items()}
     return managed(children, KORC_ROLE_ASSIGNMENT, "assignment", resource)
 
 
 def joined(children: Manifests, membership: Membership | GroupMembership) -> dict[str, Body]:
-    """The objects that the assignment refers to, by the field of its status that has their id."""
+    """Returns the objects that the assignment refers to, by the field of its status that has their id."""
     if isinstance(membership, GroupMembership):
         actor = {"groupID": children.child(KORC_KEYSTONE_GROUP, "group")}
     else:

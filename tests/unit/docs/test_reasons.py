@@ -122,10 +122,11 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
         "NOT_PUBLISHED": {NOT_PUBLISHED},
         "decide_secret": {backup.DELIVERY_REFUSED},
         "korc.classify_wait": {reason for _, reason in korc._CLASSES},
-        "membership.refusal": set(constants(membership).values())
+        "membership.check_references": set(constants(membership).values())
         - {membership.ROTATION_REFUSED, membership.NO_ROLE}
         - {each.hold for each in REGISTRY.references},
     }
+    known["membership.refusal"] = known["membership.check_references"]
     for node in (node for tree in sources(name.lower()) for node in ast.walk(tree)):
         is_read = isinstance(node, ast.Name | ast.Attribute) and isinstance(node.ctx, ast.Load)
         text = ast.unparse(node) if is_read else ""

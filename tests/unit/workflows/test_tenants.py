@@ -29,7 +29,7 @@ from workflows.delivery import backup
 from workflows.keystone.membership import Membership
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
-from workflows.keystoneroleassignment.decide import not_allowed
+from workflows.keystoneroleassignment.decide import check_consent
 from workflows.keystoneservice import rotation
 from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import UserOrder, decide
@@ -203,7 +203,7 @@ def test_only_the_orders_own_entry_admits_a_role(cluster: str, elsewhere: str, r
         )
     ]
     order = inputs(ROLE, cluster, role="member").model_copy(update={"plane": plane_with(namespaceAssignments=entries)})
-    assert (not_allowed(order) is None) == (roles == ["reader", "member"])
+    assert (check_consent(order) is None) == (roles == ["reader", "member"])
 
 
 @pytest.mark.row("U13")

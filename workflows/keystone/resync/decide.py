@@ -3,6 +3,8 @@
 Only conditions that the steps report True are checked, because any other has a cause of its own. The steps do not
 depend on a finding, so rotations and deliveries go on, and nothing is repaired.
 
+A **question** is one round of imports, and a **finding** is a change by hand that it has detected.
+
 A question begins at a resync, and at most once a minute. An order with a finding, or without an answer, repeats it with
 growing pauses. It does not after Keystone has refused the admin, because that could lock the admin out.
 """
@@ -15,6 +17,7 @@ from datetime import datetime, timedelta
 
 from workflows.api import kinds
 from workflows.api.child import Child
+from workflows.api.rotation import live_credential_id
 from workflows.children.manifests import Manifests
 from workflows.declaration.inspection import Inspection
 from workflows.keystone import adoption, answers, findings, korc
@@ -40,15 +43,16 @@ KINDS = (
 """The kinds of children that Keystone is asked for, in the order of a message."""
 
 LEAST_PAUSE = timedelta(minutes=1)
+"""The shortest time between two questions of an order."""
 _FIRST_REPEAT = timedelta(minutes=2)
-"""Longer than `LEAST_PAUSE`, so that a person's resync often does not have to wait."""
+"""When a finding is first checked again. It exceeds `LEAST_PAUSE`, so that a person's resync seldom has to wait."""
 _NEXT_LOOK = timedelta(seconds=5)
-"""While a question is open. The watcher does not signal a Ready order for a probe."""
+"""How often an open question is checked, because the watcher does not signal a Ready order for a probe."""
 
 
 @dataclass(frozen=True)
 class Closing:
-    """The writes after a question: its findings, and then the removal of its probes."""
+    """The writes that end a question. They record its findings, and then delete its probes."""
 
     writes: tuple[Write, ...]
     linger: bool = False
@@ -56,25 +60,28 @@ class Closing:
 
 @dataclass(frozen=True)
 class Inquiry:
-    """One order's inspection in one reconciliation."""
+    """Makes the decisions on one order's question to Keystone, during one reconciliation."""
 
     request: Inspecting
     inspection: Inspection
     children: Manifests
 
     def subjects(self, seen: Seen) -> list[Child]:
-        """The children that stand for the resources of the True conditions."""
-        true = {verdict.type for verdict in self.request.verdicts if verdict.status}
-        found = [child for child in seen.children.values() if self._is_subject(child) and self._type_of(child) in true]
-        return sorted(found, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
+        """Returns the children whose resources Keystone is asked for. Their conditions are all True."""
+        true_types = {verdict.type for verdict in self.request.verdicts if verdict.status}
+        candidates = filter(self._is_subject, seen.children.values())
+        subjects = [child for child in candidates if self._type_of(child) in true_types]
+        return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
     def begun(self, question_id: str, seen: Seen) -> Question:
-        """The question, which is open if it was or is due now."""
+        """Returns the order's question, which is opened under `question_id` if a new one is due now."""
         question = self.request.question
         if self._is_paused or not self.subjects(seen):
             return question.dropped()
+        if question.id:
+            return question  # it is open already
         due_at = self._due_at(question, seen)
-        if question.id or due_at is None or due_at > seen.now:
+        if due_at is None or due_at > seen.now:
             return question
         return question.model_copy(update={"id": question_id, "asked_at": seen.now, "wanted": False})
 
@@ -84,13 +91,13 @@ class Inquiry:
     def closing(self, reply: Reply, seen: Seen) -> Closing:
         writes: list[Write] = []
         for child in self.subjects(seen):
-            if child.metadata.uid in reply.found:
-                writes += record.recording(child, reply.found[child.metadata.uid])
+            if child.metadata.uid in reply.findings:
+                writes += record.recording(child, reply.findings[child.metadata.uid])
         writes += probes.discard_all(probes.own_probes(self.children, seen), seen, failing=bool(reply.failure))
         return Closing(tuple(writes))
 
     def verdicts(self, question: Question, seen: Seen) -> tuple[Verdict, ...]:
-        """The steps' verdicts, with the findings and the state of the question."""
+        """Returns the verdicts of the steps, changed to report the findings and the state of the question."""
         subjects = self.subjects(seen)
         types = {self._type_of(child) for child in subjects}
         return tuple(
@@ -99,22 +106,25 @@ class Inquiry:
         )
 
     def _verdict(self, verdict: Verdict, subjects: Sequence[Child], question: Question, seen: Seen) -> Verdict:
+        """Returns one verdict of the steps, turned False if one of its children has a finding."""
         own = [child for child in subjects if self._type_of(child) == verdict.type]
-        found = [(child, finding) for child in own if (finding := record.finding_of(child))]
+        recorded = [(child, finding) for child in own if (finding := record.finding_of(child))]
         due_at = self._due_at(question, seen)
         remarks = self._remarks(question, due_at)
-        if found:
-            reason = min((finding.reason for _, finding in found), key=findings.REASONS.index)
-            sentences = [messages.describe(self.request.inputs.ref, found, own, self.children.plane.region), *remarks]
+        if recorded:
+            reason = min((finding.reason for _, finding in recorded), key=findings.REASONS.index)  # the worst
+            description = messages.describe(self.request.inputs.ref, recorded, own, self.children.plane.region)
+            sentences = [description, *remarks]
         else:
             reason = findings.UNCHECKED if question.failure else verdict.reason
             sentences = [*remarks, verdict.message]
         until = min(filter(None, (verdict.until, due_at)), default=None)
         return verdict.model_copy(
-            update={"status": not found, "reason": reason, "message": " ".join(sentences), "until": until}
+            update={"status": not recorded, "reason": reason, "message": " ".join(sentences), "until": until}
         )
 
     def _remarks(self, question: Question, due_at: datetime | None) -> list[str]:
+        """Returns the sentences that report a question which has failed, or which has to wait."""
         remarks = []
         cause = question.failure.rstrip(".")
         if question.refused:
@@ -129,7 +139,7 @@ class Inquiry:
         return remarks
 
     def _due_at(self, question: Question, seen: Seen) -> datetime | None:
-        """When the question begins, or an open one is looked at again."""
+        """Returns when the next question begins or the open one is checked again, or None if neither will happen."""
         if self._is_paused:
             return None
         if question.id:
@@ -140,58 +150,58 @@ class Inquiry:
         return question.asked_at + pause if question.asked_at else seen.now
 
     def _pause(self, question: Question, seen: Seen) -> timedelta | None:
-        """The time between the last question and the next. None if there is nothing to ask."""
+        """Returns the time between the last question and the next, or None if there is nothing to ask."""
         if question.wanted:
             return LEAST_PAUSE
         if question.refused:
-            return None
+            return None  # another refused login could lock the admin out
         asked_at = question.asked_at or seen.now
         pauses = []
         if question.failing_since is not None:
-            pauses.append(max(LEAST_PAUSE, _grown(asked_at - question.failing_since)))
+            pauses.append(max(LEAST_PAUSE, _pause_after(asked_at - question.failing_since)))
         for child in self.subjects(seen):
             finding = record.finding_of(child)
             if finding is None:
                 continue
-            # K-ORC has written the resource since, which may have undone the change.
-            is_outdated = finding.version != record.version_of(child) and not question.failure
-            pauses.append(LEAST_PAUSE if is_outdated else max(_FIRST_REPEAT, _grown(asked_at - finding.since)))
+            if finding.version != record.version_of(child) and not question.failure:
+                pauses.append(LEAST_PAUSE)  # K-ORC has written the resource since, which may have undone the change
+            else:
+                pauses.append(max(_FIRST_REPEAT, _pause_after(asked_at - finding.since)))
         return min(pauses, default=None)
 
     def _type_of(self, child: Child) -> str:
         return self.inspection.condition_of(child, self.children.marks.prefix)
 
     def _is_subject(self, child: Child) -> bool:
+        """True if the child is the order's own and stands for a resource that is in use in Keystone."""
         meta = child.metadata
         if child.kind not in KINDS or meta.name.endswith(answers.PROBE) or child.deleting:
             return False
         if not self.children.marks.sweeps(child.kind, meta):
             return False
-        if not (korc.up_to_date(child) or record.exists(child)):
+        if not korc.up_to_date(child) and not record.has_finding(child):
             return False  # K-ORC is at work, and Keystone may still have the former values
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
-            return child.status.id == self._live_credential
-        # A detached endpoint has left its row to a successor.
-        return not (child.kind == kinds.KORC_ENDPOINT and adoption.is_kept(child))
+            return child.status.id == live_credential_id(self.request.inputs.order.status)
+        if child.kind == kinds.KORC_ENDPOINT:
+            return not adoption.is_kept(child)  # a detached child has left its endpoint to a successor
+        return True
 
     @property
     def _is_paused(self) -> bool:
         order = self.request.inputs.order
         return bool(order.paused) or order.restoring
 
-    @property
-    def _live_credential(self) -> str | None:
-        status = self.request.inputs.order.status
-        id_: str | None = ((status.get("account") or {}).get("applicationCredential") or status).get("credentialID")
-        return id_
-
 
 def closed(question: Question, reply: Reply, now: datetime) -> Question:
-    """The question after its answer, or its failure."""
-    failing_since = (question.failing_since or now) if reply.failure else None
+    """Returns the question as it is stored once it has been answered, or has failed."""
+    failing_since = None
+    if reply.failure:
+        failing_since = question.failing_since or now
     update = {"id": "", "failure": reply.failure, "failing_since": failing_since, "refused": reply.refused}
     return question.model_copy(update=update)
 
 
-def _grown(lasted: timedelta) -> timedelta:
+def _pause_after(lasted: timedelta) -> timedelta:
+    """Returns the pause for a problem that has lasted this long. It grows with the problem's age."""
     return timedelta(seconds=pace.repeat_interval(lasted.total_seconds()))

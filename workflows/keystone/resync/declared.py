@@ -1,4 +1,4 @@
-"""The part of a kind's declaration by which its orders ask Keystone."""
+"""Lets a kind declare that a resync of its orders asks Keystone about their resources."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from workflows.declaration.inspection import Inspection, Inspector
 from workflows.declaration.steps import ConditionType
 from workflows.keystone.resync import probes, record
 
-KEYSTONE = Inspector("ask_keystone", "ask Keystone", is_probe=probes.is_probe, has_finding=record.exists)
+KEYSTONE = Inspector("ask_keystone", "ask Keystone", is_probe=probes.is_probe, has_finding=record.has_finding)
 
 
 def in_keystone(
@@ -19,10 +19,10 @@ def in_keystone(
     catalog: ConditionType | None = None,
     serves: Callable[[Child, str], bool] = lambda _child, _prefix: True,
 ) -> Inspection:
-    """The findings are reported on `condition`.
+    """Returns the `inspection` of a kind that reports changes by hand in Keystone on `condition`.
 
     catalog  the condition for services and endpoints, if it is another
-    serves   False for a child that the product could not have made, given the order's prefix
+    serves   given a child and the order's prefix, returns False if no spec leads to that child. It is then skipped
     """
 
     def condition_of(child: Child, prefix: str) -> str:

@@ -7,9 +7,9 @@ from shlex import quote
 
 from workflows.api import kinds
 from workflows.api.child import Child
-from workflows.keystone import adoption
+from workflows.keystone import adoption, korc
 from workflows.keystone.resync import record
-from workflows.keystone.resync.record import Finding
+from workflows.keystone.resync.record import RecordedFinding
 from workflows.reconcile.order import OrderRef
 
 _NOUNS = {kinds.KORC_APPLICATION_CREDENTIAL: "application credential"}
@@ -20,13 +20,15 @@ _ORDER_AGAIN = "Delete this order and create it again, and likewise the orders t
 _LOST_WITH = "Keystone also removes it with its user or project, which a resync of their orders shows."
 
 
-def describe(order: OrderRef, found: Sequence[tuple[Child, Finding]], subjects: Sequence[Child], region: str) -> str:
-    """The message for the findings of one condition. `subjects` are all children that were asked for."""
+def describe(
+    order: OrderRef, findings: Sequence[tuple[Child, RecordedFinding]], subjects: Sequence[Child], region: str
+) -> str:
+    """Returns the message for the findings of one condition. `subjects` are all children that were asked for."""
     by_name = {child.metadata.name: child for child in subjects}
-    gone = {child.metadata.name for child, finding in found if finding.missing}
+    gone = {child.metadata.name for child, finding in findings if finding.missing}
     account_is_gone = any(by_name[name].kind in (kinds.KORC_USER, kinds.KORC_PROJECT) for name in gone)
     sentences = []
-    for child, finding in found:
+    for child, finding in findings:
         if not finding.missing:
             sentences.append(_changed(child, finding, region))
         elif not _went_with_another(child, gone, account_is_gone=account_is_gone):
@@ -35,14 +37,20 @@ def describe(order: OrderRef, found: Sequence[tuple[Child, Finding]], subjects: 
 
 
 def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -> bool:
-    """Keystone removes endpoints, roles and credentials with their owner. Only the owner's remedy works then."""
+    """True if Keystone has removed an endpoint, role or credential together with its service, user or project.
+
+    Only that owner is reported then, because only its remedy works.
+    """
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return account_is_gone
-    declared = child.spec.get("resource") or {}
-    return child.kind != kinds.KORC_USER and any(declared[name] in gone for name in declared if name.endswith("Ref"))
+    if child.kind == kinds.KORC_USER:
+        return False  # a user outlasts its default project
+    declared = korc.declared_resource(child)
+    return any(value in gone for field, value in declared.items() if field.endswith("Ref"))
 
 
 def _missing(order: OrderRef, child: Child, by_name: Mapping[str, Child]) -> str:
+    """Describes a resource that was deleted in Keystone, and how to get it back."""
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
         return _withdrawn(child, by_name)
     deleted = f"{_named(child)} was deleted in Keystone."
@@ -64,18 +72,25 @@ def _withdrawn(child: Child, by_name: Mapping[str, Child]) -> str:
     ids = child.status.resource
     declared = child.spec["resource"]
     role = by_name.get(declared["roleRef"])
+    role_name = _name(role) if role else ids.get("roleID")
     actor = "group" if "groupRef" in declared else "user"
     options = f"--{actor} {ids.get(f'{actor}ID')} --project {ids.get('projectID')}"
     text = (
-        f"Role {_name(role) if role else ids.get('roleID')!r} was withdrawn from the {actor} in Keystone. To grant it"
+        f"Role {role_name!r} was withdrawn from the {actor} in Keystone. To grant it"
         f" again, an administrator runs `openstack role add {options} {ids.get('roleID')}`."
     )
-    return text if declared.get("projectRef") in by_name else f"{text} {_LOST_WITH}"
+    if declared.get("projectRef") in by_name:
+        return text
+    return f"{text} {_LOST_WITH}"  # user and project belong to other orders, so this question did not ask for them
 
 
-def _changed(child: Child, finding: Finding, region: str) -> str:
-    changes = ["was disabled"] if finding.disabled else []
-    options = ["--enable"] if finding.disabled else []
+def _changed(child: Child, finding: RecordedFinding, region: str) -> str:
+    """Describes a resource that was disabled or changed in Keystone, with the command that undoes it."""
+    changes = []
+    options = []
+    if finding.disabled:
+        changes.append("was disabled")
+        options.append("--enable")
     expected = record.expected(child, region)
     for field, value in finding.changed.items():
         option = _OPTIONS.get(field, field)

@@ -1,4 +1,4 @@
-"""One question to Keystone: an import for each of an order's resources, between two proofs (`answers`).
+"""Asks Keystone one question: an import for each of an order's resources, between two proofs (`answers`).
 
 The first proof keeps an outage from costing more than one import. The second is made only if an import has found
 nothing. A resource is missing only if both have resolved, because a gateway's 404 and a failed list read like a missing
@@ -17,7 +17,7 @@ from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMEN
 from workflows.children.manifests import Manifests
 from workflows.keystone import adoption, answers, korc
 from workflows.keystone.resync import record
-from workflows.keystone.resync.record import Finding
+from workflows.keystone.resync.record import RecordedFinding
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, reference_to
 from workflows.reconcile.ownership import refusal
@@ -25,8 +25,6 @@ from workflows.reconcile.ownership import refusal
 _SUFFIX = f"-resync{answers.PROBE}"
 _QUESTION = "c5c3.io/question"
 """Annotation of a probe: identifies its question, and the state of the children that the question is about."""
-
-_NO_ID = "0" * 32
 
 PATIENCE = timedelta(seconds=30)
 """How long an import may be without a result."""
@@ -36,17 +34,17 @@ _BETWEEN_PROOFS = timedelta(minutes=1)
 
 @dataclass(frozen=True, kw_only=True)
 class Reply:
-    """The state of a question.
+    """Shows how far Keystone has answered a question.
 
-    linger    it is open, and `writes` has its next writes
-    found     the finding, or None, of each child that Keystone has answered for, by the child's uid
+    linger    the question is still open, and `writes` has its next writes
+    findings  the finding, or None, of each child that Keystone has answered for, by the child's uid
     failure   why the answer is missing or incomplete
     refused   Keystone has refused the admin's login
     """
 
     writes: tuple[Write, ...] = ()
     linger: bool = False
-    found: Mapping[str, Finding | None] = field(default_factory=dict)
+    findings: Mapping[str, RecordedFinding | None] = field(default_factory=dict)
     failure: str = ""
     refused: bool = False
 
@@ -56,15 +54,18 @@ def is_probe(child: Child) -> bool:
 
 
 def discard(live: Child, seen: Seen, *, failing: bool = False) -> tuple[Write, ...]:
-    """Deletes a probe or its Secret. Neither stands for anything in Keystone, so a finalizer protects nothing.
+    """Deletes a probe or its Secret, and removes its finalizers if the deletion hangs.
 
-    failing  Keystone does not answer
+    That is safe, because neither object has a resource in Keystone to clean up.
+
+    failing  Keystone does not answer, so the deletion would hang
     """
     if not live.deleting:
         return (write(Act.DELETE, reference_to(live)),)
     # K-ORC logs in before it releases a probe, and never removes a finalizer that a restore has set.
-    is_stuck = korc.retries(live) or seen.now - (live.metadata.deletion_timestamp or seen.now) > korc.JUST
-    if (failing or is_stuck) and live.metadata.finalizers:
+    deleting_for = seen.now - (live.metadata.deletion_timestamp or seen.now)
+    is_stuck = failing or korc.is_retrying(live) or deleting_for > korc.RESPONSE_TIME
+    if is_stuck and live.metadata.finalizers:
         return (patch(reference_to(live), {"metadata": {"finalizers": None}}),)
     return ()
 
@@ -74,36 +75,36 @@ def own_probes(children: Manifests, seen: Seen) -> list[Child]:
 
 
 def discard_all(probes: Sequence[Child], seen: Seen, *, failing: bool = False) -> tuple[Write, ...]:
-    return tuple(each for probe in probes for each in discard(probe, seen, failing=failing))
+    return tuple(due for probe in probes for due in discard(probe, seen, failing=failing))
 
 
 def decide_reply(question_id: str, subjects: Sequence[Child], children: Manifests, seen: Seen) -> Reply:
-    """The next writes of the question about these children, or its answer."""
-    mark = fingerprint(" ".join([question_id, *map(record.version_of, subjects)]).encode())[:16]
+    """Returns the next writes of the question about these children, or its answer once that is complete."""
+    stamp = fingerprint(" ".join([question_id, *map(record.version_of, subjects)]).encode())[:16]
     former = [
         probe
         for probe in own_probes(children, seen)
-        if probe.deleting or probe.metadata.annotations.get(_QUESTION) != mark
+        if probe.deleting or probe.metadata.annotations.get(_QUESTION) != stamp
     ]
     if former:
         # K-ORC does not repeat an import that has resolved, so a question cannot use the probes of another.
         return Reply(writes=discard_all(former, seen), linger=True)
-    before = _proof("before", mark, children)
+    before = _proof("before", stamp, children)
     if unanswered := _until_proved(before, children, seen):
         return unanswered
-    imports = [_import(child, mark, children) for child in subjects]
+    imports = [_import(child, stamp, children) for child in subjects]
     if unanswered := _until_reported(imports, children, seen):
         return unanswered
-    probes = [live for body in imports if (live := seen.of(body))]
+    probes = _existing(imports, seen)
     if any(korc.read_probe(probe) is korc.Probe.ABSENT for probe in probes):
-        after = _proof("after", mark, children)
+        after = _proof("after", stamp, children)
         if unanswered := _until_proved(after, children, seen) or _too_late(before, after, seen):
             return unanswered
     return _answer(subjects, probes, children.plane.region, seen)
 
 
 def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
-    """None once the proof has resolved."""
+    """Creates the proof and waits for it. Returns None once it has resolved, which shows that Keystone answers."""
     if unanswered := _until_reported([proof], children, seen):
         return unanswered
     live = seen.of(proof)
@@ -112,25 +113,25 @@ def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
     if "filter" in proof["spec"]["import"]:
         # K-ORC hides the error of a search, which may be a refused login. It reports that of an import by id.
         meta = {**proof["metadata"], "name": children.name(f"cause{_SUFFIX}")}
-        cause = answers.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": _NO_ID})
+        cause = answers.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
         if failed := _until_reported([cause], children, seen):
             return failed
     return Reply(failure="K-ORC does not find a resource that always exists, as behind a gateway without a route.")
 
 
 def _too_late(before: Body, after: Body, seen: Seen) -> Reply | None:
-    times = [live.metadata.creation_timestamp for body in (before, after) if (live := seen.of(body))]
-    first, last = (each or seen.now for each in times)
-    if last - first > _BETWEEN_PROOFS:
+    """Fails the question if its proofs are so far apart that a whole outage could lie between them."""
+    first_proof, second_proof = _existing((before, after), seen)
+    if korc.age(first_proof, seen.now) - korc.age(second_proof, seen.now) > _BETWEEN_PROOFS:
         return Reply(failure="The imports took too long to prove that a resource is missing.")
     return None
 
 
 def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> Reply | None:
-    """None once each import has found its resource, or has found nothing."""
+    """Creates the imports and waits for them. Returns None once each has found its resource, or has found nothing."""
     if absent := [body for body in bodies if seen.of(body) is None]:
         return Reply(writes=tuple(write(Act.CREATE, body) for body in absent), linger=True)
-    probes = [live for body in bodies if (live := seen.of(body))]
+    probes = _existing(bodies, seen)
     for probe in probes:
         meta = probe.metadata
         if not children.marks.own(meta):
@@ -138,58 +139,60 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> 
     pending = [probe for probe in probes if not _has_result(probe, seen)]
     for probe in pending:
         # K-ORC would try again by itself, but a late result may be from the other side of an outage.
-        if korc.retries(probe) or korc.terminal(probe) is not None or _age(probe, seen) > PATIENCE:
+        has_failed = korc.is_retrying(probe) or korc.terminal_error(probe) is not None
+        if has_failed or korc.age(probe, seen.now) > PATIENCE:
             return Reply(failure=korc.quoted(probe), refused=korc.login_refused(probe))
     return Reply(linger=True) if pending else None
 
 
 def _has_result(probe: Child, seen: Seen) -> bool:
-    """K-ORC reports the id first, and the resource in a second request, which may never succeed."""
     if probe.status.id and not korc.up_to_date(probe):
-        return not probe.status.conditions and _age(probe, seen) > korc.JUST
+        # K-ORC reports the id first, and the resource in a second request. If that is overdue, the id is the result.
+        return not probe.status.conditions and korc.age(probe, seen.now) > korc.RESPONSE_TIME
     return korc.read_probe(probe) is not korc.Probe.PENDING
 
 
-def _age(probe: Child, seen: Seen) -> timedelta:
-    return seen.now - (probe.metadata.creation_timestamp or seen.now)
+def _existing(bodies: Sequence[Body], seen: Seen) -> list[Child]:
+    return [live for body in bodies if (live := seen.of(body))]
 
 
 def _answer(subjects: Sequence[Child], probes: Sequence[Child], region: str, seen: Seen) -> Reply:
-    found: dict[str, Finding | None] = {}
+    """Compares each child with the result of its import, and returns the findings."""
+    findings: dict[str, RecordedFinding | None] = {}
     failure = ""
     for child, probe in zip(subjects, probes, strict=True):
         if korc.read_probe(probe) is korc.Probe.ABSENT:
-            found[child.metadata.uid] = record.missing(child, seen.now)
-        elif korc.terminal(probe) is not None:
-            found[child.metadata.uid] = None  # several matches, as for a role that is also granted as inherited
+            findings[child.metadata.uid] = record.missing(child, seen.now)
+        elif korc.terminal_error(probe) is not None:
+            findings[child.metadata.uid] = None  # several matches, as for a role that is also granted as inherited
         elif korc.up_to_date(probe) or not record.is_compared(child):
-            found[child.metadata.uid] = record.compared(child, probe, region, seen.now)
+            findings[child.metadata.uid] = record.compared(child, probe, region, seen.now)
         else:
             failure = (
                 f"The {child.kind.kind.lower()} {probe.status.id} exists, but K-ORC cannot report more of it. The usual"
                 " cause is a description that is too long for K-ORC; an administrator shortens it to 255 characters."
             )
-    return Reply(found=found, failure=failure)
+    return Reply(findings=findings, failure=failure)
 
 
-def _proof(name: str, mark: str, children: Manifests) -> dict[str, Any]:
+def _proof(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
     plane = children.plane
     body = answers.proof(
         children.name(name + _SUFFIX), answers.proof_kind(plane), children.marks, plane, plane.cred_ref
     )
-    body["metadata"]["annotations"][_QUESTION] = mark
+    body["metadata"]["annotations"][_QUESTION] = stamp
     return body
 
 
-def _import(child: Child, mark: str, children: Manifests) -> dict[str, Any]:
+def _import(child: Child, stamp: str, children: Manifests) -> dict[str, Any]:
     body = answers.helper(child.kind, child.metadata.name + _SUFFIX, child.metadata.namespace, children.marks)
-    body["metadata"]["annotations"] = {_QUESTION: mark}
+    body["metadata"]["annotations"] = {_QUESTION: stamp}
     return answers.importing(body, children.plane.cred_ref, _identity(child))
 
 
 def _identity(child: Child) -> Body:
-    """The `import` that finds the child's resource."""
-    declared = child.spec.get("resource") or {}
+    """Returns the `spec.import` that finds the child's resource."""
+    declared = korc.declared_resource(child)
     if child.kind == KORC_ROLE_ASSIGNMENT:
         return {"filter": {name: value for name, value in declared.items() if name.endswith("Ref")}}
     if child.kind == KORC_APPLICATION_CREDENTIAL:
@@ -197,6 +200,7 @@ def _identity(child: Child) -> Body:
         return {"filter": {"userRef": declared["userRef"], "name": adoption.name_of(child)}}
     if len(child.status.id) <= answers.LONGEST_ID:
         return {"id": child.status.id}
+    # K-ORC cannot import a longer id, so the resource is searched for by name.
     if "import" in child.spec:
         return dict(child.spec["import"])
     return {"filter": {name: declared[name] for name in adoption.BY_NAME[child.kind] if name in declared}}

@@ -1,4 +1,4 @@
-"""A finding: how a child's resource in Keystone differs from the child. It is recorded in an annotation of the child.
+"""Compares a resource in Keystone with its child, and records a difference in an annotation of the child.
 
 The annotation wakes nothing, because K-ORC skips a child whose status is complete at its current generation.
 """
@@ -12,13 +12,13 @@ from pydantic import AwareDatetime, Field, ValidationError
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE, KORC_USER
 from workflows.api.meta import Model
-from workflows.keystone import findings
+from workflows.keystone import findings, korc
 from workflows.keystone.endpoints import region_of
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import reference_to
 
 FINDING = "c5c3.io/keystone-finding"
-"""Annotation of a child: its `Finding`, as JSON."""
+"""Annotation of a child: its `RecordedFinding`, as JSON."""
 
 _COMPARED = {
     KORC_PROJECT: ("name",),
@@ -29,8 +29,8 @@ _COMPARED = {
 """The kinds that can be disabled or changed. Roles, groups, assignments and credentials only exist or do not."""
 
 
-class Finding(Model):
-    """The difference that an import has shown.
+class RecordedFinding(Model):
+    """Describes how a resource in Keystone differs from its child.
 
     changed  the values in Keystone, by field
     version  the `version_of` the child with which the import was compared
@@ -50,20 +50,20 @@ class Finding(Model):
         return findings.DISABLED if self.disabled else findings.CHANGED
 
 
-def exists(child: Child) -> bool:
+def has_finding(child: Child) -> bool:
     return FINDING in child.metadata.annotations
 
 
-def finding_of(child: Child) -> Finding | None:
-    """None also if the annotation was edited into something else. The next answer replaces it."""
+def finding_of(child: Child) -> RecordedFinding | None:
+    """Returns the finding in the child's annotation, or None if the annotation is missing or not valid."""
     try:
-        return Finding.model_validate_json(child.metadata.annotations.get(FINDING, ""))
+        return RecordedFinding.model_validate_json(child.metadata.annotations.get(FINDING, ""))
     except ValidationError:
         return None
 
 
-def recording(child: Child, finding: Finding | None) -> tuple[Write, ...]:
-    """Sets or removes the annotation, unless it is as wanted."""
+def recording(child: Child, finding: RecordedFinding | None) -> tuple[Write, ...]:
+    """Returns the write that records the finding on the child, or that removes the record for None."""
     value = finding.model_dump_json(exclude_defaults=True) if finding else None
     if child.metadata.annotations.get(FINDING) == value:
         return ()
@@ -72,21 +72,21 @@ def recording(child: Child, finding: Finding | None) -> tuple[Write, ...]:
 
 
 def version_of(child: Child) -> str:
-    """Changes whenever K-ORC may have written the resource, or has found another."""
+    """Returns a text that changes whenever K-ORC may have written the resource, or has found another."""
     return f"{child.metadata.uid}/{child.metadata.generation}/{child.status.id}"
 
 
-def missing(child: Child, now: datetime) -> Finding:
-    return Finding(missing=True, version=version_of(child), since=_since(child, now))
+def missing(child: Child, now: datetime) -> RecordedFinding:
+    return RecordedFinding(missing=True, version=version_of(child), since=_since(child, now))
 
 
 def is_compared(child: Child) -> bool:
-    """True if an id alone is no whole answer about the child."""
+    """True if the resource can be disabled or changed, so that finding its id is not enough."""
     return child.kind in _COMPARED
 
 
-def compared(child: Child, probe: Child, region: str, now: datetime) -> Finding | None:
-    """The finding of an import that has resolved. `region` is the plane's."""
+def compared(child: Child, probe: Child, region: str, now: datetime) -> RecordedFinding | None:
+    """Returns how the resource that the probe has found differs from the child, or None. `region` is the plane's."""
     if probe.status.id != child.status.id:
         return missing(child, now)  # a search by name has found a successor
     if not is_compared(child):
@@ -96,18 +96,18 @@ def compared(child: Child, probe: Child, region: str, now: datetime) -> Finding 
         actual["region"] = region_of(probe)
     changed = {}
     for field, value in expected(child, region).items():
-        found = str(actual.get(field) or "")
-        if field in actual and found.strip() != value.strip():
-            changed[field] = found
+        actual_value = str(actual.get(field) or "")
+        if field in actual and actual_value.strip() != value.strip():
+            changed[field] = actual_value
     disabled = actual.get("enabled") is not True
     if not changed and not disabled:
         return None
-    return Finding(disabled=disabled, changed=changed, version=version_of(child), since=_since(child, now))
+    return RecordedFinding(disabled=disabled, changed=changed, version=version_of(child), since=_since(child, now))
 
 
 def expected(child: Child, region: str) -> dict[str, str]:
-    """The values that the resource should have: as declared, or else as K-ORC has last read them."""
-    known = {**child.status.resource, **(child.spec.get("resource") or {})}
+    """Returns the values that the resource should have: as declared, or else as K-ORC has last read them."""
+    known = {**child.status.resource, **korc.declared_resource(child)}
     values = {field: str(known[field]) for field in _COMPARED.get(child.kind, ()) if field in known}
     if "regionRef" in known:
         values["region"] = region

@@ -1,0 +1,80 @@
+"""Serves the children and claims that earlier releases have left. A new installation never has them.
+
+- **Nameless children.** A User or Service was created without `spec.resource.name`, so K-ORC named the resource after
+  the object. Such a child gets the interim name while it has no id (`workflows.keystone.adoption`).
+- **Shared users.** Another order could ask for that object's name. K-ORC then adopted one user for both orders.
+- **Folded claims.** The claim on a service's name covered all its spellings, although Keystone distinguishes them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_PROJECT
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import adoption, korc
+from workflows.keystone.child import abandon
+from workflows.keystone.probing import Probed
+from workflows.reconcile.decision import Write, annotate
+from workflows.reconcile.naming import EXACT
+from workflows.reconcile.observed import Seen, mention
+
+SHARED = "c5c3.io/shared-user"
+"""Annotation of a User that was found to report the same id as another order's."""
+
+
+def is_nameless(child: Child) -> bool:
+    return not adoption.declares_name(child)
+
+
+def keep_nameless(wanted: dict[str, Any], child: Child, *, adopt: bool) -> dict[str, Any]:
+    """Removes the interim name from the manifest of a nameless child whose resource exists.
+
+    That resource may be another order's, so it keeps its name until the child is Available and gets the real one.
+    """
+    if adopt or child.kind == KORC_PROJECT or not is_nameless(child):
+        return wanted
+    if not child.status.id or korc.available(child):
+        return wanted
+    resource = dict(wanted["spec"]["resource"])
+    del resource["name"]
+    return {**wanted, "spec": {**wanted["spec"], "resource": resource}}
+
+
+def is_shared(child: Child, seen: Seen) -> bool:
+    """True if another managed child has the same resource in Keystone, under its real name."""
+    if not child.status.id:
+        return False
+    for other in seen.of_kind(child.kind):
+        if other.metadata.uid == child.metadata.uid or other.status.id != child.status.id:
+            continue
+        if not adoption.is_kept(other) and not adoption.is_interim(other):
+            return True
+    return False
+
+
+def check_shared(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+    """Stops an order whose user is also another order's. Returns None for any other child."""
+    is_marked = SHARED in child.metadata.annotations
+    if not is_marked and not is_shared(child, seen):
+        return None
+    if adoption.is_interim(child):  # nothing was delivered yet, so the order can start again
+        message = f"{mention(probed.child)} has adopted the resource of another order. It is detached and made again."
+        return ChildState(phase=Phase.WAITING, message=message, writes=(abandon(child, probed.child),))
+
+    message = (
+        f"{probed.wording.subject} ({child.status.id}) was given to two orders, so the owners of both may have its"
+        " password. Nothing is written for either. Delete both orders and create this one again; the last deletion"
+        " removes the user."
+    )
+    # The mark keeps the collision after the other order is deleted, because its owner may still have the password.
+    marking = () if is_marked else (annotate(probed.child, SHARED, "true"),)
+    return ChildState(phase=Phase.COLLISION, message=message, writes=marking)
+
+
+def with_folded_claim(claim: Write, folded_claim: str) -> Write:
+    """Makes the claim on an exact name also respect the Lease `folded_claim`, which covered all its spellings."""
+    labels = {**claim.body["metadata"]["labels"], EXACT: "true"}
+    return replace(claim, body={"metadata": {"labels": labels}, "folded": folded_claim})
