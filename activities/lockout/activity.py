@@ -1,4 +1,4 @@
-"""One pass of a lockout: reads its Lease and the namespace's orders, acts on the children, and writes the report."""
+"""Runs one pass of a lockout: reads its Lease and the orders, acts on their children, and writes the report."""
 
 from __future__ import annotations
 
@@ -24,17 +24,19 @@ from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.lockout import contract, decide
 from workflows.lockout.contract import LeaseRef, Next
-from workflows.lockout.decide import Order, Tenant
+from workflows.lockout.decide import Tenant, TenantOrder
 from workflows.reconcile import gates
 from workflows.reconcile.order import OrderRef, plane_of
 
 _log = logging.getLogger(__name__)
 
 _TARGET_SECONDS = 3.0
-"""A tenant's cluster that does not respond must not delay the lockout."""
+"""The time for reading the orders on a target cluster. One that does not respond must not delay the lockout."""
 
 
 class Enforcer:
+    """Provides the activity that the lockout's workflow repeats."""
+
     def __init__(self, clusters: Clusters, registry: Registry, passes: Passes) -> None:
         self._clusters = clusters
         self._registry = registry
@@ -43,10 +45,11 @@ class Enforcer:
 
     @activity.defn(name=contract.ACTIVITY)
     async def enforce(self, lease: LeaseRef) -> Next:
+        """Runs one pass, writes its report on the lockout's Lease, and returns when the next pass is due."""
         with at_boundary():
             management = self._clusters.management
-            found = await management.get(LEASE, lease.namespace, lease.name)
-            lockout = Lockout.of(found) if found else None
+            live = await management.get(LEASE, lease.namespace, lease.name)
+            lockout = Lockout.of(live) if live else None
             if lockout is None:
                 return Next()
             report = decide.begun(lockout, datetime.now(UTC))
@@ -70,6 +73,7 @@ class Enforcer:
             return Next(seconds=decide.pause(report, datetime.now(UTC)))
 
     async def _advance(self, lockout: Lockout, report: Report) -> Report:
+        """Does the work of the present phase, and returns the next report."""
         if report.phase is Phase.RESTORED:
             return report
         planes = await self._planes(lockout)
@@ -89,7 +93,7 @@ class Enforcer:
         return decide.after_taking(report, accesses, tenant, datetime.now(UTC))
 
     async def _with_other_names(self, lockout: Lockout, tenant: Tenant) -> Lockout:
-        """Children carry the name that a target cluster had at their creation."""
+        """Adds the target cluster's other names, because children keep the name that it had at their creation."""
         if not lockout.cluster:
             return lockout
         names = await self._registered.linked(lockout.plane_namespace, lockout.namespace, lockout.cluster)
@@ -107,6 +111,7 @@ class Enforcer:
         ]
 
     async def _tenant(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
+        """Reads the namespace's orders. A failure of a target cluster is part of the result, and is not raised."""
         if not lockout.cluster:
             return await self._orders(lockout, planes)
         try:
@@ -125,15 +130,20 @@ class Enforcer:
         home = await self._clusters.get(lockout.cluster)
         by_key = {plane.key: plane for plane in planes}
         kinds = [kind for kind in self._registry if kind.plane and kind.resource != CONTROL_PLANE]
-        lists = [_orders_of(home, kind, lockout, by_key) for kind in kinds if kind.on_targets or not lockout.cluster]
-        return Tenant(tuple(order for orders in await asyncio.gather(*lists) for order in orders))
+        if lockout.cluster:
+            kinds = [kind for kind in kinds if kind.on_targets]
+        orders_by_kind = await asyncio.gather(*(_orders_of(home, kind, lockout, by_key) for kind in kinds))
+        return Tenant(tuple(order for orders in orders_by_kind for order in orders))
 
     async def _annotate(self, lockout: Lockout, annotations: dict[str, str]) -> None:
         body = {"metadata": {"uid": lockout.uid, "annotations": annotations}}
         await self._clusters.management.patch(LEASE, lockout.plane_namespace, lockout.name, body)
 
 
-async def _orders_of(home: Cluster, kind: OrderKind, lockout: Lockout, planes: dict[str, ControlPlane]) -> list[Order]:
+async def _orders_of(
+    home: Cluster, kind: OrderKind, lockout: Lockout, planes: dict[str, ControlPlane]
+) -> list[TenantOrder]:
+    """Returns the orders of one kind in the locked-out namespace that name one of these planes."""
     try:
         listed = await home.list(kind.resource, lockout.namespace)
     except NotServed:
@@ -147,7 +157,7 @@ async def _orders_of(home: Cluster, kind: OrderKind, lockout: Lockout, planes: d
         if plane is None or meta.deletion_timestamp or gates.order_name(ref):
             continue
         conditions = (raw.get("status") or {}).get("conditions") or ()
-        orders.append(Order(kind, ref, plane, meta, tuple(map(Condition.model_validate, conditions))))
+        orders.append(TenantOrder(kind, ref, plane, meta, tuple(map(Condition.model_validate, conditions))))
     return orders
 
 

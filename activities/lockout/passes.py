@@ -1,4 +1,4 @@
-"""One pass of a lockout over the children of a namespace's orders.
+"""Runs one pass of a lockout over the children of a namespace's orders.
 
 A pass runs the cutoffs that each kind declares, with the code of the orders' own steps. It never reads an order, so it
 works the same for one that is paused, frozen, gone, or on a cluster that does not answer. It is idempotent, and the
@@ -42,7 +42,7 @@ _AT_A_TIME = 8
 
 
 class Passes:
-    """Runs the passes of lockouts, for the kinds of a runner."""
+    """Runs the passes of lockouts for all kinds that the runner serves."""
 
     def __init__(self, runner: StepRunner) -> None:
         self._runner = runner
@@ -53,7 +53,7 @@ class Passes:
 
         A failure that concerns one order leaves its access pending. Raises `Moved` if the request has changed.
 
-        planes  those of the Lease's namespace. Children do not name their plane
+        planes  all planes in the Lease's namespace, because a child does not name its plane
         """
         kinds = [kind for kind in self._runner.registry if kind.cutoffs]
         searches = (find_orders(self._management, kind, lockout, with_traces=True) for kind in kinds)
@@ -61,7 +61,7 @@ class Passes:
         work: list[tuple[Cutoff, OrderRef]] = []
         for kind, orders in zip(kinds, orders_by_kind, strict=True):
             work += product(kind.cutoffs, orders)
-        work.sort(key=lambda each: not each[0].first)
+        work.sort(key=lambda cutoff_and_order: not cutoff_and_order[0].first)  # those marked `first` lead
         turns = asyncio.Semaphore(_AT_A_TIME)
 
         async def in_turn(cutoff: Cutoff, order: OrderRef) -> list[Access]:
@@ -76,6 +76,7 @@ class Passes:
     async def _cut_off(
         self, cutoff: Cutoff, order: OrderRef, lockout: Lockout, planes: Sequence[ControlPlane]
     ) -> list[Access]:
+        """Runs one cutoff for one order. An error is returned as an access that is still pending."""
         named = f"{order.kind} {order.name}"
         try:
             progress = await self._runner.functions[cutoff](self._context(order, lockout, planes), lockout)
@@ -98,7 +99,7 @@ class Passes:
 
 
 def _plane_for(kind: OrderKind, planes: Sequence[ControlPlane]) -> ControlPlane:
-    """The plane that serves the kind. A namespace may have one with a Keystone, and another with a database."""
+    """Returns the plane that serves the kind. One of a namespace may have a Keystone, and another a database."""
     for plane in planes:
         if kind.gate(plane) is None:
             return plane
@@ -108,14 +109,14 @@ def _plane_for(kind: OrderKind, planes: Sequence[ControlPlane]) -> ControlPlane:
 
 @dataclass(frozen=True)
 class _BesideThePlane(StepContext):
-    """A context that never connects to the order's cluster."""
+    """A step's context that uses only the management cluster, because the order's cluster may be unreachable."""
 
     async def projection(self, *, fill: Fill = lambda body: body, may_lack: Collection[Kind] = ()) -> Projection:
         return self.projection_over({}, fill=fill, may_lack=may_lack)
 
 
 class _LockoutGuard(WriteGuard):
-    """Requires the Lease with the same request, instead of an order."""
+    """Permits writes while the lockout's Lease has the same request. The usual guard checks an order instead."""
 
     def __init__(self, management: Cluster, lockout: Lockout) -> None:
         ref = OrderRef(kind=LEASE.kind, cluster="", namespace=lockout.plane_namespace, name=lockout.name)
@@ -125,5 +126,5 @@ class _LockoutGuard(WriteGuard):
     async def _verify(self) -> None:
         lease = await self._home.reads.after(self._begun, LEASE, self._ref.namespace, self._ref.name)
         current = Lockout.of(lease) if lease else None
-        if current is None or (current.uid, current.undo) != (self._lockout.uid, self._lockout.undo):
+        if current is None or current.uid != self._lockout.uid or current.undo != self._lockout.undo:
             raise Moved(f"the request on Lease {self._ref.key} has changed")

@@ -1,4 +1,4 @@
-"""What the watcher, the workflow and its activity agree on."""
+"""The names and payloads that the watcher, the lockout's workflow and its activity share."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ WORKFLOW = "Lockout"
 ACTIVITY = "enforce_lockout"
 
 PRIORITY = Priority(priority_key=1)
-"""A lockout goes before every order."""
+"""A worker takes the tasks of a lockout before those of any order."""
 
 LONGEST_RUN = timedelta(minutes=15)
 """Ends a run that no worker takes, as after a change of the task queue. The watcher then starts another."""
 
 
 class LeaseRef(Model):
-    """The Lease of a lockout."""
+    """Identifies the Lease on which a lockout is recorded."""
 
     namespace: str
     name: str

@@ -1,4 +1,4 @@
-"""When a lockout enters its next phase.
+"""Decides when a lockout enters its next phase, and what it reports.
 
     revoke   Taking -> Taken
     --undo   GivingBack -> Restoring -> Restored
@@ -32,18 +32,18 @@ KEPT_SECONDS = 60.0
 FIRST_PAUSE = 0.5
 
 _LONGEST_PAUSE = 60.0
-"""No event shows that OpenBao or a database is back."""
+"""Passes are repeated at least this often, because no event shows that OpenBao or a database is back."""
 _SAME_FAULT_SECONDS = 15.0
-"""An order may pass its former reason on the way to Ready, as when it waits for its user."""
+"""How long an undo waits for an order with the same fault as before, which it may only pass on its way to Ready."""
 _ALL_KINDS = "all kinds"
 _ORDERS = "the orders"
 _MOST_RECORDED = 1000
-"""Bounds the size of the Lease."""
+"""The most orders that one annotation lists, which bounds the size of the Lease."""
 
 
 @dataclass(frozen=True)
-class Order:
-    """An order of the namespace that is not being deleted."""
+class TenantOrder:
+    """An order in the locked-out namespace that is not being deleted, with its plane and its conditions."""
 
     kind: OrderKind
     ref: OrderRef
@@ -68,31 +68,38 @@ class Order:
         return self.kind.consent(self.ref, self.plane.key, self.plane)
 
     @property
-    def refused(self) -> bool:
-        return any(each.reason == ACCESS_REVOKED for each in self.conditions)
+    def reports_lockout(self) -> bool:
+        return any(condition.reason == ACCESS_REVOKED for condition in self.conditions)
 
     @property
     def own_conditions(self) -> list[Condition]:
-        return [each for each in self.conditions if each.type in self.kind.condition_types and each.type != READY]
+        """Returns the conditions that the kind declares, without `Ready`, which sums them up."""
+        types = self.kind.condition_types
+        return [condition for condition in self.conditions if condition.type in types and condition.type != READY]
+
+    @property
+    def unmet_condition(self) -> Condition | None:
+        return next((condition for condition in self.own_conditions if condition.status != "True"), None)
 
     @property
     def complete(self) -> bool:
         """True if the order has all that its spec asks for. A paused order can, although it is never Ready."""
-        own = self.own_conditions
-        return bool(own) and all(
-            each.status == "True" and each.observed_generation == self.meta.generation for each in own
-        )
+        conditions = self.own_conditions
+        if not conditions or self.unmet_condition is not None:
+            return False
+        return all(condition.observed_generation == self.meta.generation for condition in conditions)
 
     @property
-    def fault(self) -> str:
-        """Identifies the order, and the reason for which it is not complete."""
-        reason = next((each.reason for each in self.own_conditions if each.status != "True"), "")
+    def fault_key(self) -> str:
+        """Returns `<uid>/<reason>`, by which an undo recognises a fault that the order had before the lockout."""
+        unmet = self.unmet_condition
+        reason = unmet.reason if unmet else ""
         return f"{self.meta.uid}/{reason}"
 
     @property
     def cause(self) -> str:
-        unmet = next((each for each in self.own_conditions if each.status != "True"), None)
-        if unmet is None or self.refused:
+        unmet = self.unmet_condition
+        if unmet is None or self.reports_lockout:
             return "it has not been reconciled yet"
         return f"{unmet.reason}: {unmet.message}"
 
@@ -101,63 +108,71 @@ class Order:
 class Tenant:
     """The namespace's orders that name one of the planes. `unread` is the error if its cluster could not be read."""
 
-    orders: tuple[Order, ...] = ()
+    orders: tuple[TenantOrder, ...] = ()
     unread: str = ""
 
 
 def begun(lockout: Lockout, now: datetime) -> Report:
-    """The report that a pass starts from."""
+    """Returns the report that a pass starts from: the last one without its error, or a new one."""
     if lockout.report is None:
         return Report(requested=lockout.requested, phase=lockout.phase, entered=now)
     return lockout.report.model_copy(update={"trouble": ""})
 
 
 def intact(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
-    """Adds the paused orders that are complete. Their status shows that only until they report the lockout."""
+    """Returns the versions of the paused orders that were complete when the lockout began.
+
+    An undo restores these despite their pause. They are recorded now, because the lockout replaces their status.
+    """
     if lockout.undo:
         return lockout.intact
-    found = sorted(each.version for each in tenant.orders if each.paused and each.complete)
-    return frozenset([*lockout.intact, *found][:_MOST_RECORDED])
+    versions = sorted(order.version for order in tenant.orders if order.paused and order.complete)
+    return frozenset([*lockout.intact, *versions][:_MOST_RECORDED])
 
 
 def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
-    """The faults that orders had before the lockout, and that an undo does not wait for. The first pass sees them."""
+    """Returns the faults that orders had before the lockout. An undo does not wait for these to end."""
     if lockout.unready is not None:
-        return lockout.unready
-    faults = sorted(each.fault for each in tenant.orders if not (each.complete or each.refused))
+        return lockout.unready  # only the first pass sees the status from before the lockout
+    faults = sorted(order.fault_key for order in tenant.orders if not order.complete and not order.reports_lockout)
     return frozenset(faults[:_MOST_RECORDED])
 
 
 def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
-    """`tenant` was read before the pass that returned `accesses`."""
+    """Returns the report after a pass that takes access away. `tenant` must have been read before that pass."""
     # An order that is created later is refused from its start, and must not reopen the phase.
-    waits = [] if report.phase is Phase.TAKEN else _unrefused(tenant, _age(report, now))
+    waits = [] if report.phase is Phase.TAKEN else _not_yet_stopped(tenant, _age(report, now))
     entries = [*accesses, *waits]
-    phase = Phase.TAKING if any(each.pending for each in entries) else Phase.TAKEN
+    phase = Phase.TAKING if any(entry.pending for entry in entries) else Phase.TAKEN
     return _entering(report, phase, now).listing(entries)
 
 
 def after_giving_back(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
-    """The orders' status has to show the lockout first, or a status from before it would count as restored."""
-    entries = [*accesses, *(each for each in _unrefused(tenant, _age(report, now)) if each.pending)]
-    phase = Phase.GIVING_BACK if any(each.pending for each in entries) else Phase.RESTORING
+    """Returns the report after a pass that gives access back."""
+    # The orders' status has to show the lockout first, or a status from before it would count as restored.
+    waits = [wait for wait in _not_yet_stopped(tenant, _age(report, now)) if wait.pending]
+    entries = [*accesses, *waits]
+    phase = Phase.GIVING_BACK if any(entry.pending for entry in entries) else Phase.RESTORING
     return _entering(report, phase, now).listing(entries)
 
 
 def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datetime) -> Report:
-    """Keeps the entries of the phase before, and adds one for each order."""
-    entries = [each for each in report.accesses if each.what not in (WHOLE_ORDER, _ORDERS)]
+    """Returns the report while the orders become Ready again. It has the earlier entries, and one for each order."""
+    entries = [entry for entry in report.accesses if entry.what not in (WHOLE_ORDER, _ORDERS)]
     orders = [_restored(lockout, order, _age(report, now)) for order in tenant.orders]
     if tenant.unread:
         orders.append(_of_cluster(f"they replace their credentials once their cluster is reached: {tenant.unread}"))
     if _age(report, now) > RESTORED_SECONDS:
-        orders = [each.model_copy(update={"final": not each.done}) for each in orders]
-    phase = Phase.RESTORING if any(each.pending for each in orders) else Phase.RESTORED
+        orders = [entry.model_copy(update={"final": not entry.done}) for entry in orders]
+    phase = Phase.RESTORING if any(entry.pending for entry in orders) else Phase.RESTORED
     return _entering(report, phase, now).listing([*entries, *orders])
 
 
 def without_plane(lockout: Lockout, report: Report, now: datetime) -> Report:
-    """Without the plane, neither its servers nor their logins are known. A lockout holds for a re-created plane."""
+    """Returns the final report for a namespace without a ControlPlane, whose servers and logins are then unknown.
+
+    The lockout still applies to a plane that is created there later.
+    """
     message = f"namespace {lockout.plane_namespace} has no ControlPlane"
     entry = Access(order=_ALL_KINDS, what="all access", final=True, message=message)
     return _entering(report, Phase.RESTORED if lockout.undo else Phase.TAKEN, now).listing([entry])
@@ -168,16 +183,17 @@ def is_expired(report: Report, now: datetime) -> bool:
 
 
 def pause(report: Report, now: datetime) -> float | None:
-    """The seconds until the next pass. They grow with the phase's age, because each pass costs Temporal actions."""
+    """Returns the seconds until the next pass, or None if no further pass is needed."""
     if report.phase is Phase.RESTORED:
         return KEPT_SECONDS
     if report.phase is Phase.TAKEN and not report.trouble:
         return None
+    # The pause grows with the phase's age, because each pass costs Temporal actions.
     return min(max(FIRST_PAUSE, _age(report, now) / 10), _LONGEST_PAUSE)
 
 
-def _unrefused(tenant: Tenant, waited: float) -> list[Access]:
-    """The orders that may still have a step running. A frozen order's steps stop by themselves."""
+def _not_yet_stopped(tenant: Tenant, waited: float) -> list[Access]:
+    """Returns an entry for each order that may still have a step running. A frozen order has none."""
     is_late = waited > REFUSED_SECONDS
     if tenant.unread:
         # No step begins to write unless it has read its order, so the wait is enough.
@@ -187,23 +203,24 @@ def _unrefused(tenant: Tenant, waited: float) -> list[Access]:
     return [
         Access(order=order.title, what=WHOLE_ORDER, final=is_late, message=message)
         for order in tenant.orders
-        if not (order.refused or order.frozen_by)
+        if not order.reports_lockout and not order.frozen_by
     ]
 
 
-def _restored(lockout: Lockout, order: Order, waited: float) -> Access:
+def _restored(lockout: Lockout, order: TenantOrder, waited: float) -> Access:
+    """Returns the report's entry for one order after an undo: done, still awaited, or given up with a cause."""
     entry = Access(order=order.title, what=WHOLE_ORDER)
     if order.complete:
         return entry.model_copy(update={"done": True})
     if obstacle := _obstacle(lockout, order):
         return entry.model_copy(update={"final": True, "message": obstacle})
-    if order.fault in (lockout.unready or ()) and waited > _SAME_FAULT_SECONDS:
+    if order.fault_key in (lockout.unready or ()) and waited > _SAME_FAULT_SECONDS:
         return entry.model_copy(update={"done": True, "message": f"It was not Ready before either. {order.cause}"})
     return entry.model_copy(update={"message": order.cause})
 
 
-def _obstacle(lockout: Lockout, order: Order) -> str:
-    """Why the order writes nothing, or empty."""
+def _obstacle(lockout: Lockout, order: TenantOrder) -> str:
+    """Returns why the order cannot restore its access, such as a pause, or an empty string if it can."""
     plane = order.plane
     if gate := order.frozen_by:
         return f"{gate.reason}: {gate.message}"

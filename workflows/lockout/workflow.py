@@ -34,7 +34,7 @@ class LockoutRun:
     async def run(self, lease: LeaseRef) -> None:
         for _ in range(_PASSES):
             self._changed = False
-            following: Next = await workflow.execute_activity(
+            next_pass: Next = await workflow.execute_activity(
                 contract.ACTIVITY,
                 lease,
                 result_type=Next,
@@ -45,8 +45,8 @@ class LockoutRun:
             )
             if self._changed:
                 continue
-            if following.seconds is None:
+            if next_pass.seconds is None:
                 return
             with suppress(TimeoutError):
-                await workflow.wait_condition(lambda: self._changed, timeout=following.seconds)
+                await workflow.wait_condition(lambda: self._changed, timeout=next_pass.seconds)
         workflow.continue_as_new(lease)
