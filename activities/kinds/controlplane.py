@@ -38,7 +38,7 @@ _OPENBAO_SECONDS = 10.0
 
 @implements(kind.PROVISION)
 async def provision_plane(ctx: StepContext) -> Decision:
-    """Writes the stores, unless the plane has a rival."""
+    """Writes the secret stores, unless CobaltCore is running or an older plane is in the namespace."""
     if refused := await _rival(ctx):
         return Decision(verdict=refused)
     unwritten = await _write_stores(ctx)
@@ -95,6 +95,7 @@ async def check_plane_database(ctx: StepContext) -> Decision:
 
 
 async def _check_database(ctx: StepContext, unwritten: str) -> Decision:
+    """Checks that the plane's MariaDB exists, and that OpenBao can run a statement on it."""
     plane = ctx.plane
     assert plane.database is not None, "the plane issues credentials"
     neighbours = await ctx.management.list(CONTROL_PLANE, plane.namespace)
@@ -147,33 +148,37 @@ async def _reference_running(ctx: StepContext, condition: str) -> Verdict | None
 
 
 def _stored_condition(ctx: StepContext, type_: str) -> Condition | None:
-    """The step's plane has no messages, so this reads the status that admission has seen."""
+    """Returns a condition of the plane with its message, which `ctx.plane` leaves out."""
     conditions = tuple(map(Condition.model_validate, ctx.inputs.order.status.get("conditions") or ()))
     return find(conditions, type_)
 
 
-async def _source(ctx: StepContext) -> logins.Source:
-    """The Secret that `passwordSecretRef` names. A user's own Secret in the place of K-ORC's precedes a password."""
+async def _source(ctx: StepContext) -> logins.LoginSource:
+    """Reads the Secret that the login comes from, which is usually the one that `passwordSecretRef` names."""
     plane = ctx.plane
     if not logins.has_whole_file(plane):
-        own = await ctx.management.get(SECRET, plane.namespace, plane.managed_cred_ref["secretName"])
-        if own is not None and not ctx.marks.own(Meta.model_validate(own["metadata"])):
-            uid = own["metadata"]["uid"]
-            return logins.Source(uid=uid, text=text_of(own, DOCUMENT), authority=text_of(own, CACERT), is_korcs=True)
+        korcs = await ctx.management.get(SECRET, plane.namespace, plane.managed_cred_ref["secretName"])
+        if korcs is not None and not ctx.marks.own(Meta.model_validate(korcs["metadata"])):
+            # A person has provided K-ORC's Secret, and that takes precedence over a password.
+            uid = korcs["metadata"]["uid"]
+            return logins.LoginSource(
+                uid=uid, text=text_of(korcs, DOCUMENT), authority=text_of(korcs, CACERT), is_korcs=True
+            )
 
     name, key = logins.password_ref(plane)
     secret = await ctx.management.get(SECRET, plane.namespace, name)
     uid = secret["metadata"]["uid"] if secret else ""
     authority = text_of(secret, CACERT) if logins.has_whole_file(plane) else ""
-    return logins.Source(uid=uid, text=text_of(secret, key), authority=authority)
+    return logins.LoginSource(uid=uid, text=text_of(secret, key), authority=authority)
 
 
 async def _bundle(ctx: StepContext) -> str:
-    """The CA that the plane names. Empty if it names none, or that is missing."""
+    """Returns the CA certificate that the plane names, or an empty string if it names none or that is missing."""
     _, bundle = ctx.plane.keystone_bundle
     if not bundle.name:
         return ""
-    return await authority_of(ctx) or ""
+    authority = await authority_of(ctx)
+    return authority or ""
 
 
 async def _without_login(ctx: StepContext, fault: Verdict) -> Decision:
@@ -184,7 +189,8 @@ async def _without_login(ctx: StepContext, fault: Verdict) -> Decision:
         return await projection.drive(lambda seen: Decision(verdict=fault, writes=probe.remove_probes(children, seen)))
 
 
-async def _probing(ctx: StepContext, source: logins.Source, values: logins.LoginValues, seen: Seen) -> Probing:
+async def _probing(ctx: StepContext, source: logins.LoginSource, values: logins.LoginValues, seen: Seen) -> Probing:
+    """Gathers the input of the decisions on the admin login."""
     plane = ctx.plane
     probing = Probing(
         children=ctx.children,
@@ -204,16 +210,17 @@ async def _probing(ctx: StepContext, source: logins.Source, values: logins.Login
 
 
 async def _has_children(ctx: StepContext) -> bool:
-    """Every other child in Keystone depends on one of these."""
+    """True if the plane's namespace has a project, user or service. Every other resource depends on one of these."""
     for resource in (KORC_PROJECT, KORC_USER, KORC_SERVICE):
         async with aclosing(ctx.management.pages(resource, ctx.plane.namespace, metadata_only=True)) as pages:
-            if (await anext(pages))["items"]:
+            first_page = await anext(pages)
+            if first_page["items"]:
                 return True
     return False
 
 
 async def _lift_refusal(ctx: StepContext, probing: Probing, projection: Projection) -> None:
-    """Deletes the refusal of a former login, and after a `resync` that of this one."""
+    """Deletes the record of a refused login once the login has changed, or after a `resync`, so that it is probed."""
     refusal = manifests.refusal(ctx.children)
     if ctx.guard is None or projection.seen.of(refusal) is None:
         return
@@ -225,6 +232,7 @@ async def _lift_refusal(ctx: StepContext, probing: Probing, projection: Projecti
 
 
 def _fill(children: Manifests, values: logins.LoginValues, body: Object) -> Object:
+    """Puts the login into a Secret that is about to be written."""
     if body["kind"] != SECRET:
         return body
     if body == manifests.probes_login(children, values.digest):

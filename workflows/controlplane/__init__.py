@@ -1,1 +1,1 @@
-"""ControlPlane in External mode: the admin logins, their probe, the Domain import and the secret stores."""
+"""Serves a ControlPlane that no other operator serves: probes its admin login, and writes its Secrets and stores."""

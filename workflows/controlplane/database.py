@@ -38,13 +38,14 @@ _OUR_REASONS = frozenset(
 
 
 def set_by_hand(before: Condition | None) -> Verdict | None:
+    """Returns the present condition as a verdict if a person has set it, and otherwise None."""
     if before is None or before.reason in _OUR_REASONS or before.status not in ("True", "False"):
         return None
     return Verdict(type=_TYPE, status=before.status == "True", reason=before.reason, message=before.message)
 
 
 def without_check(plane: ControlPlane, before: Condition | None) -> Verdict | None:
-    """The verdict of a plane that has no database to check, or has passed the check."""
+    """Returns the verdict of a plane that has no database or has passed the check. None if the check is due."""
     if not plane.issues_credentials:
         message = "The plane issues no database credentials, so there is nothing to onboard."
         return Verdict(type=_TYPE, status=True, reason=reasons.NO_DATABASE, message=message)
@@ -59,7 +60,7 @@ def server_missing(plane: ControlPlane, name: str) -> Verdict:
 
 
 def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
-    """`unwritten` has the errors of writing the plane's own stores."""
+    """Reports that the secret store is missing. `unwritten` has the errors from writing the plane's own stores."""
     ref = plane.store_ref
     message = (
         f"{ref['kind']} {ref['name']}, which has OpenBao's address, does not exist. Set the chart's planes.openBaoURL,"
@@ -82,7 +83,7 @@ def decide_certificate(plane: ControlPlane, seen: Seen) -> Decision:
 
 
 def checking_role(plane: ControlPlane) -> tuple[str, Role]:
-    """The name and the body of a role that changes nothing on the server. It exists only during the check."""
+    """Returns name and body of the temporary OpenBao role for the check. Its statements change nothing in MariaDB."""
     role = database_engine.statement_role(plane.keystone_namespace, "DO 0")
     return f"order.{plane.namespace}.plane-check", {**role, "revocation_statements": ["DO 0"]}
 

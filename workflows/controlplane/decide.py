@@ -19,7 +19,7 @@ from workflows.api.plane_spec import SecretKeyRef
 from workflows.children.removal import Removing
 from workflows.children.state import decide_declared
 from workflows.controlplane import logins, manifests, probe, reasons
-from workflows.controlplane.probing import PATIENCE, Probing, unanswered, working
+from workflows.controlplane.probing import PATIENCE, Probing, while_probing, working
 from workflows.keystone import korc
 from workflows.keystone.resync.probes import discard
 from workflows.logins.clouds import CACERT
@@ -35,14 +35,16 @@ _TYPE = reasons.ADMIN_CREDENTIAL_READY
 
 
 def decide_plane(probing: Probing, seen: Seen) -> Decision:
-    """The condition, and the next writes."""
+    """Returns the condition `AdminCredentialReady` and the next writes."""
     children = probing.children
-    if fault := logins.check_korcs_secrets(children, probing.for_korc, seen) or _check_domain(probing, seen):
+    fault = logins.check_korcs_secrets(children, probing.for_korc, seen) or _check_domain(probing, seen)
+    if fault:
         return Decision(verdict=fault, writes=probe.remove_probes(children, seen))
 
-    # Also during an outage, because deletions need these Secrets.
-    if probing.is_recorded(seen) and (writes := probing.korcs_writes(seen)):
-        return unanswered(probing, seen, "K-ORC's Secrets are about to be written.", *writes)
+    # K-ORC gets a recorded login before any probe, and so during an outage too, because deletions need its Secrets.
+    writes = probing.korcs_writes(seen) if probing.is_recorded(seen) else ()
+    if writes:
+        return while_probing(probing, seen, "K-ORC's Secrets are about to be written.", *writes)
 
     keystone_id = probe.keystone_id(probing, seen)
     if not keystone_id:
@@ -51,13 +53,13 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
     is_another = _is_another_keystone(probing, keystone_id, seen)
     is_accepted = probing.plane.metadata.annotations.get(ACCEPT) == keystone_id
     if is_another and probing.has_children and not is_accepted:
-        message = _another_keystone(probing, keystone_id, seen)
+        message = _describe_another_keystone(probing, keystone_id, seen)
         return probe.until_next_probe(probing, manifests.search(children), seen, reasons.KEYSTONE_MISMATCH, message)
 
     if is_another or not probing.is_recorded(seen):
         writes = _forget_domain(probing, seen) if is_another else ()
         recording = _recording(probing, keystone_id, seen)
-        return unanswered(probing, seen, "The login is about to be recorded.", *writes, recording)
+        return while_probing(probing, seen, "The login is about to be recorded.", *writes, recording)
 
     return _decide_domain(probing, seen)
 
@@ -90,7 +92,7 @@ def _is_another_keystone(probing: Probing, keystone_id: str, seen: Seen) -> bool
     return record.keystone_id != keystone_id
 
 
-def _another_keystone(probing: Probing, keystone_id: str, seen: Seen) -> str:
+def _describe_another_keystone(probing: Probing, keystone_id: str, seen: Seen) -> str:
     plane = probing.plane
     record = probing.record(seen)
     if record is None:
@@ -108,6 +110,7 @@ def _another_keystone(probing: Probing, keystone_id: str, seen: Seen) -> str:
 
 
 def _recording(probing: Probing, keystone_id: str, seen: Seen) -> Write:
+    """Returns the write that records the probed login, which makes it take effect."""
     plane = probing.plane
     authority = SecretKeyRef()
     if CACERT in probing.for_probe:
@@ -129,7 +132,7 @@ def _recording(probing: Probing, keystone_id: str, seen: Seen) -> Write:
 
 
 def _check_domain(probing: Probing, seen: Seen) -> Verdict | None:
-    """Refuses another `domainName`. The probe would miss it, because an application credential names no domain."""
+    """Refuses a change of `domainName`. The probe would miss it, because an application credential names no domain."""
     plane = probing.plane
     former = _former_domain(probing, seen)
     if not former or keystone_name_key(former) == keystone_name_key(plane.admin_domain):
@@ -142,12 +145,13 @@ def _check_domain(probing: Probing, seen: Seen) -> Verdict | None:
 
 
 def _former_domain(probing: Probing, seen: Seen) -> str:
-    """The name of the domain that the plane is bound to; empty if it may still get any."""
+    """Returns the name of the domain that the plane has been using, or an empty string if it may still get any."""
     domain = seen.of(manifests.domain(probing.children))
-    if domain is not None and (imported := domain.status.resource.get("name")):
-        return str(imported)
-    if domain is not None and korc.pending_external(domain):
-        return ""  # the recorded name may be the typing error
+    if domain is not None:
+        if imported_name := domain.status.resource.get("name"):
+            return str(imported_name)
+        if korc.pending_external(domain):
+            return ""  # Keystone has no such domain, so the recorded name may be the typing error
     record = probing.record(seen)
     if record is None or not probing.has_children:
         return ""
@@ -155,18 +159,18 @@ def _former_domain(probing: Probing, seen: Seen) -> str:
 
 
 def _forget_domain(probing: Probing, seen: Seen) -> tuple[Write, ...]:
-    """The import has the domain's id in the former Keystone. K-ORC would not release it while children refer to it."""
+    """Deletes the import of the domain, which has the domain's id in the former Keystone."""
     if probing.has_children:
-        return ()
+        return ()  # K-ORC would not release the import while children refer to it
     return (write(Act.DELETE, manifests.domain(probing.children)),)
 
 
 def _decide_domain(probing: Probing, seen: Seen) -> Decision:
-    """A Domain without the plane's labels is used as it is."""
+    """Imports the admin's domain, and returns the True condition once that import is Available."""
     children = probing.children
     body = manifests.domain(children)
     domain = seen.of(body)
-    if domain is None or children.marks.own(domain.metadata):
+    if domain is None or children.marks.own(domain.metadata):  # one without the plane's labels is used as it is
         state = decide_declared(body, children.marks, seen)
         if domain is None or not state.ready:
             return _waiting(state.message, *state.writes)
@@ -174,7 +178,7 @@ def _decide_domain(probing: Probing, seen: Seen) -> Decision:
         message = f"Keystone has no domain {probing.plane.admin_domain!r}; see spec.korc.adminCredential.domainName."
         return _waiting(message, linger=False)
     if not korc.up_to_date(domain):
-        return _waiting(f"{mention(body)} is not Available yet: {korc.words(domain)}")
+        return _waiting(f"{mention(body)} is not Available yet: {korc.latest_message(domain)}")
     return Decision(verdict=working(probing, seen, until=seen.now + INTERVAL))
 
 

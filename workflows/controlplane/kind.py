@@ -16,7 +16,8 @@ from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.plane import Location, PlaneUse
 from workflows.declaration.steps import ConditionType, Step
 from workflows.keystone.declared import DOMAINS, ROLES
-from workflows.reconcile.gates import plane_not_found
+from workflows.reconcile.gates import Gate, plane_not_found
+from workflows.reconcile.order import OrderRef
 
 _ADMIN = ConditionType(
     reasons.ADMIN_CREDENTIAL_READY,
@@ -38,9 +39,16 @@ PROBE = Step("probe_plane", "probe the admin login of {order}", _ADMIN, after=PR
 CHECK_DATABASE = Step("check_plane_database", "check the database of {order}", _DATABASE, errors=())
 
 
+def _consent(_ref: OrderRef, plane_key: str, plane: ControlPlane | None) -> Gate | None:
+    """Requires only that the plane exists, because it needs no consent from itself."""
+    return None if plane else plane_not_found(plane_key)
+
+
 def _secrets(plane: ControlPlane) -> Iterator[Location]:
-    """Only an External plane's login is probed, so the password of any other concerns no order."""
-    for name in logins.secret_names(plane) if plane.external else ():
+    """Yields cluster, namespace and name of each Secret whose change requests a reconciliation of the plane."""
+    if not plane.external:
+        return  # only an External plane's login is probed
+    for name in logins.secret_names(plane):
         yield "", plane.namespace, name
 
 
@@ -49,7 +57,7 @@ KIND = OrderKind(
     spec=ControlPlaneSpec,
     reasons=reasons,
     selects=rivals.is_servable,
-    plane=PlaneUse(consent=lambda _ref, key, plane: None if plane else plane_not_found(key), secrets=_secrets),
+    plane=PlaneUse(consent=_consent, secrets=_secrets),
     steps=(PROVISION, PROBE, CHECK_DATABASE),
     children=(ROLES, DOMAINS, Children(kinds.SECRET)),
     identity=Identity(marks=manifests.marks),

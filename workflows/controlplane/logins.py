@@ -1,6 +1,6 @@
-"""The admin's login that a plane's spec and Secrets describe, and the Secrets that it is written to.
+"""Builds the admin's login from a plane's spec and Secrets, and writes it to the Secrets that K-ORC reads.
 
-It has one of three sources:
+The login has one of three sources:
 
 - A password. The login is rendered from the spec, so K-ORC uses the URL, the region and the names that tenants receive.
 - A whole `clouds.yaml`, if that is the key of `passwordSecretRef`. It is compared with the spec, and copied.
@@ -39,13 +39,13 @@ FILE_SECRET = "keystone-admin-cloud"  # noqa: S105
 
 
 @dataclass(frozen=True, kw_only=True)
-class Source:
-    """The Secret that the login comes from. Only activities have one.
+class LoginSource:
+    """The content of the Secret that the login comes from. It has the password, so it never leaves an activity.
 
     uid        salts the login's digest, so that a reader of the digest cannot try passwords against it
     text       the password, or the `clouds.yaml`
     authority  the `cacert` beside a `clouds.yaml`
-    is_korcs   it is the Secret that K-ORC reads
+    is_korcs   this is the Secret that K-ORC reads, which a person has provided
     """
 
     uid: str
@@ -56,7 +56,7 @@ class Source:
 
 @dataclass(frozen=True, kw_only=True)
 class LoginValues:
-    """The values of K-ORC's two Secrets, and those of the probe's Secret. Only activities have them."""
+    """The values to write to K-ORC's two Secrets and to the probe's Secret. They never leave an activity."""
 
     digest: str
     has_password: bool
@@ -65,50 +65,54 @@ class LoginValues:
 
 
 def password_ref(plane: ControlPlane) -> tuple[str, str]:
-    """Name and key of the Secret with the admin's password, or with a whole `clouds.yaml`."""
+    """Returns name and key of the Secret with the admin's password, or with a whole `clouds.yaml`."""
     ref = plane.spec.korc.admin_credential.password_secret_ref
     return ref.name or PASSWORD_SECRET, ref.key or "password"
 
 
 def secret_names(plane: ControlPlane) -> set[str]:
-    """The Secrets that the logins are made from or written to."""
+    """Returns the names of the Secrets that the login is made from or written to."""
     _, bundle = plane.keystone_bundle
-    names = {password_ref(plane)[0], bundle.name, plane.managed_cred_ref["secretName"], plane.cred_ref["secretName"]}
+    source, _ = password_ref(plane)
+    names = {source, bundle.name, plane.managed_cred_ref["secretName"], plane.cred_ref["secretName"]}
     return names - {""}
 
 
 def has_whole_file(plane: ControlPlane) -> bool:
     """True if `passwordSecretRef` names a `clouds.yaml` instead of a password."""
-    return password_ref(plane)[1] == clouds.DOCUMENT
+    _, key = password_ref(plane)
+    return key == clouds.DOCUMENT
 
 
-def check_source(plane: ControlPlane, source: Source, bundle: str) -> Verdict | None:
+def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdict | None:
     """Refuses a login that is incomplete, or disagrees with the spec. `bundle` is the CA that the plane names."""
     name, key = password_ref(plane)
-    korcs = plane.managed_cred_ref["secretName"]
+    korcs_name = plane.managed_cred_ref["secretName"]
 
     if source.is_korcs:
         if fault := _disagreement(plane, source.text):
-            secret = f"Secret {plane.namespace}/{korcs}"
-            return _wrong(f"{secret} lacks the plane's labels, so it is taken for your own login. Its {fault}.")
+            secret = f"Secret {plane.namespace}/{korcs_name}"
+            return _login_error(f"{secret} lacks the plane's labels, so it is taken for your own login. Its {fault}.")
     elif not source.text.rstrip("\r\n"):
-        return _missing(
+        return _login_missing(
             f"Secret {plane.namespace}/{name} is missing or has no {key}; spec.korc.adminCredential.passwordSecretRef"
             " names it. Create it. `c5c3-orders plane init` prints the Secret."
         )
     elif has_whole_file(plane):
         fault = _disagreement(plane, source.text) or _other_interface(plane, source.text)
         if fault:
-            return _wrong(f"Secret {plane.namespace}/{name} does not agree with the plane. Its {fault}.")
+            return _login_error(f"Secret {plane.namespace}/{name} does not agree with the plane. Its {fault}.")
 
-    if plane.keystone_bundle[1].name and not bundle:
-        return _missing(no_authority(plane))
+    _, bundle_ref = plane.keystone_bundle
+    if bundle_ref.name and not bundle:
+        return _login_missing(no_authority(plane))
     return None
 
 
-def values_of(plane: ControlPlane, source: Source, bundle: str) -> LoginValues:
-    """The login from a source that `check_source` has accepted."""
-    document = source.text if source.is_korcs or has_whole_file(plane) else _rendered(plane, source.text)
+def values_of(plane: ControlPlane, source: LoginSource, bundle: str) -> LoginValues:
+    """Builds the login from a source that `check_source` has accepted. `bundle` is the CA that the plane names."""
+    is_document = source.is_korcs or has_whole_file(plane)
+    document = source.text if is_document else _rendered(plane, source.text)
     tenants_authority = bundle or source.authority
     korcs_authority = source.authority if source.is_korcs else tenants_authority
 
@@ -142,16 +146,16 @@ def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: S
         if live is None:
             continue
         if live.deleting:
-            return _wrong(_held(body))
+            return _login_error(_describe_deleting(body))
         if not children.marks.own(live.metadata) and not includes(live.data, content):
-            return _wrong(_foreign(children, body))
+            return _login_error(_describe_foreign(children, body))
     return None
 
 
-def outdated(
+def secret_writes(
     children: Manifests, bodies: tuple[Body, ...], content: Mapping[str, str], seen: Seen
 ) -> tuple[Write, ...]:
-    """The writes that give these Secrets the content. One without the plane's labels is never written."""
+    """Returns the writes that give these Secrets the content. One without the plane's labels is never written."""
     writes = []
     for body in bodies:
         live = seen.of(body)
@@ -159,7 +163,7 @@ def outdated(
             writes.append(write(Act.APPLY, body))
         elif children.marks.own(live.metadata):
             has_content = includes(live.data, content) and applied_keys(live.metadata) <= content.keys()
-            if not (has_content and as_declared(live, body)):
+            if not has_content or not as_declared(live, body):
                 writes.append(write(Act.APPLY, body))
     return tuple(writes)
 
@@ -172,24 +176,28 @@ def _rendered(plane: ControlPlane, password: str) -> str:
 
 
 def _as_tenants_see_it(plane: ControlPlane, cloud: Mapping[str, Any], digest: str, authority: str) -> str:
-    """The document for the probe."""
+    """Returns the `clouds.yaml` for the probe: the admin's login with the URL and interface that tenants receive."""
     entry = {**cloud, "endpoint_type": plane.endpoint_type}
     entry["auth"] = {**_mapping(cloud, "auth"), "auth_url": plane.auth_url}
     if authority:
         entry.pop("verify", None)  # or the CA would not be tried
     # K-ORC caches a client by the cloud's fields, without the CA. A field that it ignores gets the probe a new client.
     entry["profile"] = f"c5c3-{digest}"
-    return yaml.dump({"clouds": {plane.cloud_name: entry}}, Dumper=_Quoting, sort_keys=False)
+    return yaml.dump({"clouds": {plane.cloud_name: entry}}, Dumper=_QuotingDumper, sort_keys=False)
 
 
-class _Quoting(yaml.SafeDumper):
+class _QuotingDumper(yaml.SafeDumper):
     """Quotes every text, because K-ORC's parser takes a plain `1e3` for a number and `y` for a boolean."""
 
 
-_Quoting.add_representer(str, lambda dumper, text: dumper.represent_scalar("tag:yaml.org,2002:str", text, style='"'))
+def _quoted(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style='"')
 
 
-def _foreign(children: Manifests, secret: Body) -> str:
+_QuotingDumper.add_representer(str, _quoted)
+
+
+def _describe_foreign(children: Manifests, secret: Body) -> str:
     meta = secret["metadata"]
     labels = " ".join(f"{key}={value}" for key, value in children.marks.labels.items())
     remedy = f"To have it replaced: kubectl -n {meta['namespace']} label secret {meta['name']} --overwrite {labels}"
@@ -198,7 +206,7 @@ def _foreign(children: Manifests, secret: Body) -> str:
     return f"{mention(secret)} has another login and lacks the plane's labels, so it is left alone. {remedy}"
 
 
-def _held(secret: Body) -> str:
+def _describe_deleting(secret: Body) -> str:
     meta = secret["metadata"]
     release = (
         f"""kubectl -n {meta["namespace"]} patch secret {meta["name"]} -p '{{"metadata":{{"finalizers":null}}}}'"""
@@ -214,11 +222,11 @@ def _cloud(plane: ControlPlane, document: str) -> dict[str, Any]:
 
 
 def _disagreement(plane: ControlPlane, document: str) -> str:
-    """What is wrong with the user's document, as the rest of a sentence. A parser's error could quote a secret."""
+    """Compares a person's `clouds.yaml` with the spec. Returns the first fault as the end of a sentence, if any."""
     try:
         cloud = _cloud(plane, document)
     except (yaml.YAMLError, ValueError, RecursionError):
-        return "clouds.yaml is not valid YAML"
+        return "clouds.yaml is not valid YAML"  # the parser's error could quote a secret
     if not cloud:
         return (
             f"clouds.yaml is missing or has no cloud {plane.cloud_name!r}, which"
@@ -239,7 +247,8 @@ def _disagreement(plane: ControlPlane, document: str) -> str:
 
 
 def _other_interface(plane: ControlPlane, document: str) -> str:
-    """Like `_disagreement`. K-ORC reads `endpoint_type`, and ignores `interface`."""
+    """Compares the document's interface with the spec, and returns a fault in the form of `_disagreement`."""
+    # K-ORC reads `endpoint_type`, and ignores `interface`.
     interface = _text(_cloud(plane, document).get("endpoint_type")).removesuffix("URL") or "public"
     if interface == plane.endpoint_type:
         return ""
@@ -249,10 +258,11 @@ def _other_interface(plane: ControlPlane, document: str) -> str:
     )
 
 
-def _mapping(found: Any, *path: str) -> dict[str, Any]:
+def _mapping(value: Any, *path: str) -> dict[str, Any]:
+    """Returns the mapping at this path of keys in parsed YAML, or an empty one if anything else is there."""
     for key in path:
-        found = found.get(key) if isinstance(found, dict) else None
-    return found if isinstance(found, dict) else {}
+        value = value.get(key) if isinstance(value, dict) else None
+    return value if isinstance(value, dict) else {}
 
 
 def _text(value: Any) -> str:
@@ -264,12 +274,15 @@ def _unversioned(url: str) -> str:
 
 
 def _values(document: str, authority: str) -> dict[str, str]:
-    return {clouds.DOCUMENT: document, **({clouds.CACERT: authority} if authority else {})}
+    values = {clouds.DOCUMENT: document}
+    if authority:
+        values[clouds.CACERT] = authority
+    return values
 
 
-def _missing(message: str) -> Verdict:
+def _login_missing(message: str) -> Verdict:
     return not_ready(reasons.ADMIN_CREDENTIAL_READY, reasons.WAITING_FOR_LOGIN, message, REFRESH_SECONDS)
 
 
-def _wrong(message: str) -> Verdict:
+def _login_error(message: str) -> Verdict:
     return not_ready(reasons.ADMIN_CREDENTIAL_READY, reasons.LOGIN_ERROR, message, REFRESH_SECONDS)

@@ -1,4 +1,4 @@
-"""The objects of a served plane. They have CobaltCore's names and labels, so that it can take over."""
+"""Builds the objects of a served plane. They have CobaltCore's names and labels, so that CobaltCore can take over."""
 
 from __future__ import annotations
 
@@ -37,78 +37,79 @@ NO_ROLE = "c5c3" * 8
 _STORE_KINDS = {kind.kind: kind for kind in (SERVICE_ACCOUNT, CERTIFICATE, SECRET_STORE)}
 
 
-class _Labelled(Marks):
-    """Only the labels count. An object without them is the user's own, whatever its owners."""
+class _PlaneMarks(Marks):
+    """Recognises a plane's objects by their labels alone. One without them is a person's, whatever its owners."""
 
     def own(self, meta: Meta) -> bool:
         return self.labels.items() <= meta.labels.items()
 
 
 def marks(plane: OrderRef, _uid: str) -> Marks:
-    """They have no uid, so a plane that is created again finds its objects."""
-    return _Labelled(labels={NAME_LABEL: plane.name, NAMESPACE_LABEL: plane.namespace}, prefix=f"{plane.name}-")
+    """Returns the marks of the plane's objects. They have no uid, so a plane that is created again finds them."""
+    return _PlaneMarks(labels={NAME_LABEL: plane.name, NAMESPACE_LABEL: plane.namespace}, prefix=f"{plane.name}-")
 
 
 def writing_login(children: Manifests) -> dict[str, Any]:
-    """The Secret with which K-ORC creates and deletes resources."""
+    """Returns the Secret with which K-ORC creates and deletes resources."""
     return _secret(children, children.plane.managed_cred_ref["secretName"])
 
 
 def reading_login(children: Manifests) -> dict[str, Any]:
-    """The Secret of K-ORC's imports. A plane may name the other Secret for this too."""
+    """Returns the Secret with which K-ORC resolves imports."""
     return _secret(children, children.plane.cred_ref["secretName"])
 
 
 def korcs_logins(children: Manifests) -> tuple[dict[str, Any], ...]:
-    """Both Secrets, or the only one."""
+    """Returns the Secrets for writing and for reading, or just one if the plane names the same Secret for both."""
     writing = writing_login(children)
     reading = reading_login(children)
     return (writing,) if reading == writing else (writing, reading)
 
 
-def probes_login(children: Manifests, login: str) -> dict[str, Any]:
-    """The Secret from which a login is probed. It stays as the probed copy of the CA.
+def probes_login(children: Manifests, digest: str) -> dict[str, Any]:
+    """Returns the Secret from which the login with this digest is probed. Afterwards it keeps the probed CA.
 
     Its name has the login's digest, so neither K-ORC's cache nor an order can take one login for another.
     """
-    return _secret(children, children.name(f"login-{login}"))
+    return _secret(children, children.name(f"login-{digest}"))
 
 
 def domain(children: Manifests) -> dict[str, Any]:
     return imported(children, KORC_DOMAIN, "domain-default", {"name": children.plane.admin_domain})
 
 
-def probe(children: Manifests, login: str = "", keystone_id: str = "") -> dict[str, Any]:
-    """The import of the recorded id. Unlike a search, an import by id reports its errors."""
-    return _probe(children, "admin-login", login, {"id": keystone_id or NO_ROLE})
+def probe(children: Manifests, digest: str = "", keystone_id: str = "") -> dict[str, Any]:
+    """Returns the import of the role `admin` by its recorded id. Unlike a search, it reports why it fails."""
+    return _probe(children, "admin-login", digest, {"id": keystone_id or NO_ROLE})
 
 
-def search(children: Manifests, login: str = "") -> dict[str, Any]:
-    """The import that finds the id of a Keystone which lacks the recorded one."""
-    return _probe(children, "admin-role", login, {"filter": {"name": "admin"}})
+def search(children: Manifests, digest: str = "") -> dict[str, Any]:
+    """Returns the import of the role `admin` by name, for a Keystone that does not have the recorded id."""
+    return _probe(children, "admin-role", digest, {"filter": {"name": "admin"}})
 
 
 def record(children: Manifests, login: probed.ProbedLogin | None = None) -> dict[str, Any]:
-    """The record of the login that was probed last."""
+    """Returns the Lease that records the login which last passed its probe."""
     text = login.model_dump_json(by_alias=True) if login else ""
     return children.child(LEASE, probed.SUFFIX, {probed.RECORD: text})
 
 
-def refusal(children: Manifests, login: str = "", words: str = "") -> dict[str, Any]:
-    """The record that Keystone has refused this login."""
-    return children.child(LEASE, "refused-login", {LOGIN: login, REFUSAL: words})
+def refusal(children: Manifests, digest: str = "", message: str = "") -> dict[str, Any]:
+    """Returns the Lease that records that Keystone has refused the login with this digest."""
+    return children.child(LEASE, "refused-login", {LOGIN: digest, REFUSAL: message})
 
 
 def stores(plane: ControlPlane, marks: Marks, openbao_url: str) -> list[dict[str, Any]]:
-    """The store of the plane's namespace and of each that may register services, unless the plane names a store."""
+    """Returns the objects of a secret store for the plane's namespace and for each that may register services."""
     if not openbao_url or plane.spec.secret_store_ref.name:
-        return []
+        return []  # the platform team provides the store
     namespaces = dict.fromkeys((plane.namespace, *plane.spec.korc.service_registrations.allowed_namespaces))
-    return [
-        {**body, "kind": _STORE_KINDS[body["kind"]], "metadata": {**body["metadata"], "labels": dict(marks.labels)}}
-        for namespace in namespaces
-        for body in tenant_store(namespace, openbao_url)
-    ]
+    bodies = []
+    for namespace in namespaces:
+        for body in tenant_store(namespace, openbao_url):
+            meta = {**body["metadata"], "labels": dict(marks.labels)}
+            bodies.append({**body, "kind": _STORE_KINDS[body["kind"]], "metadata": meta})
+    return bodies
 
 
 def _secret(children: Manifests, name: str) -> dict[str, Any]:
@@ -116,7 +117,7 @@ def _secret(children: Manifests, name: str) -> dict[str, Any]:
     return {"kind": SECRET, "metadata": meta}
 
 
-def _probe(children: Manifests, suffix: str, login: str, what: dict[str, Any]) -> dict[str, Any]:
-    body = children.child(KORC_ROLE, f"{suffix}{answers.PROBE}", {LOGIN: login})
-    cloud = {"secretName": probes_login(children, login)["metadata"]["name"], "cloudName": children.plane.cloud_name}
-    return answers.importing(body, cloud, what)
+def _probe(children: Manifests, suffix: str, digest: str, import_: dict[str, Any]) -> dict[str, Any]:
+    body = children.child(KORC_ROLE, f"{suffix}{answers.PROBE}", {LOGIN: digest})
+    cloud = {"secretName": probes_login(children, digest)["metadata"]["name"], "cloudName": children.plane.cloud_name}
+    return answers.importing(body, cloud, import_)

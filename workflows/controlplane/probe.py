@@ -1,4 +1,4 @@
-"""The imports with which K-ORC probes a login.
+"""Probes the admin's login by imports of K-ORC.
 
 K-ORC never reads a resolved import again, so every reconciliation makes a new one, and deletes it afterwards. It asks
 for the role `admin` by the recorded id, and has to resolve. "Not found" can come from another Keystone or from a
@@ -18,19 +18,18 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import foreign_or_deleting
 from workflows.controlplane import logins, manifests, reasons
 from workflows.controlplane.manifests import LOGIN
-from workflows.controlplane.probing import PATIENCE, Probing, stands, unanswered, working
+from workflows.controlplane.probing import PATIENCE, Probing, last_success_holds, while_probing, working
 from workflows.keystone import korc
-from workflows.keystone.resync.probes import discard
+from workflows.keystone.resync.probes import discard, discard_all
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict, not_ready
 
 _TYPE = reasons.ADMIN_CREDENTIAL_READY
-_UNREACHABLE = "EndpointUnreachable"
 
 
 def keystone_id(probing: Probing, seen: Seen) -> str:
-    """The id that an import with this login has found, or empty. An id alone proves that the role exists."""
+    """Returns the id of the role `admin` once an import with this login has found it, or else an empty string."""
     for probe in _own_probes(probing.children, seen):
         if probe.status.id and not probe.deleting and probe.metadata.annotations.get(LOGIN) == probing.digest:
             return probe.status.id
@@ -44,32 +43,35 @@ def is_refused(probing: Probing, seen: Seen) -> bool:
 
 
 def decide_pending(probing: Probing, seen: Seen) -> Decision:
-    """The condition and the next writes while no import has found an id."""
+    """Returns the condition and the next writes while no import has found an id."""
     children = probing.children
     if is_refused(probing, seen):
         return Decision(verdict=_refused(probing), writes=remove_probes(children, seen))
-    if waiting := _without_secret(probing, seen):
+    if waiting := _write_probes_secret(probing, seen):
         return waiting
 
     record = probing.record(seen)
     by_id = manifests.probe(children, probing.digest, record.keystone_id if record else "")
-    if waiting := _without_result(probing, by_id, seen):
+    if waiting := _wait_for_import(probing, by_id, seen):
         return waiting
 
     search = manifests.search(children, probing.digest)
-    if waiting := _without_result(probing, search, seen):
+    if waiting := _wait_for_import(probing, search, seen):
         return waiting
 
     message = (
         f"{probing.plane.auth_url} answers that the role admin does not exist, as a gateway without a route to Keystone"
         " does."
     )
-    return _failing(probing, search, seen, _UNREACHABLE, message)
+    return _failing(probing, search, seen, korc.ENDPOINT_UNREACHABLE, message)
 
 
-def until_next_probe(probing: Probing, since: Body, seen: Seen, reason: str, message: str) -> Decision:
-    """A False condition. The probes are replaced once `since` is old, because K-ORC's pauses grow to 1,000 seconds."""
-    end = _end_of_patience(since, seen)
+def until_next_probe(probing: Probing, probe: Body, seen: Seen, reason: str, message: str) -> Decision:
+    """Returns a False condition, and deletes the probes once this one is a minute old.
+
+    New probes are quicker than K-ORC's own retries, whose pauses grow to 1,000 seconds.
+    """
+    end = _end_of_patience(probe, seen)
     until = max(end, seen.now + timedelta(seconds=WAIT_SECONDS))
     verdict = Verdict(type=_TYPE, status=False, reason=reason, message=message, until=until)
 
@@ -82,12 +84,12 @@ def until_next_probe(probing: Probing, since: Body, seen: Seen, reason: str, mes
 
 def _end_of_patience(body: Body, seen: Seen) -> datetime:
     probe = seen.of(body)
-    made = probe.metadata.creation_timestamp if probe else None
-    return (made or seen.now) + PATIENCE
+    created_at = probe.metadata.creation_timestamp if probe else None
+    return (created_at or seen.now) + PATIENCE
 
 
 def remove_probes(children: Manifests, seen: Seen) -> tuple[Write, ...]:
-    return tuple(writes for probe in _own_probes(children, seen) for writes in discard(probe, seen))
+    return discard_all(_own_probes(children, seen), seen)
 
 
 def _own_probes(children: Manifests, seen: Seen) -> list[Child]:
@@ -95,68 +97,71 @@ def _own_probes(children: Manifests, seen: Seen) -> list[Child]:
     return [probe for probe in probes if probe is not None and children.marks.own(probe.metadata)]
 
 
-def _without_secret(probing: Probing, seen: Seen) -> Decision | None:
-    """Writes the Secret from which the login is probed."""
+def _write_probes_secret(probing: Probing, seen: Seen) -> Decision | None:
+    """Writes the Secret from which the login is probed. Returns None once it has the login."""
     children = probing.children
     body = manifests.probes_login(children, probing.digest)
     live = seen.of(body)
-    if live is not None and (obstacle := foreign_or_deleting(live, children.marks)):
-        # The probes go too, because K-ORC holds the Secret for them.
-        writes = (*remove_probes(children, seen), *discard(live, seen)) if children.marks.own(live.metadata) else ()
-        return unanswered(probing, seen, obstacle.message, *writes)
-    if writes := logins.outdated(children, (body,), probing.for_probe, seen):
-        return unanswered(probing, seen, f"{mention(body)} is about to be written.", *writes)
+    obstacle = foreign_or_deleting(live, children.marks) if live else None
+    if live is not None and obstacle is not None:
+        if not children.marks.own(live.metadata):
+            return while_probing(probing, seen, obstacle.message)
+        # The Secret is being deleted. The probes go too, because K-ORC holds the Secret for them.
+        return while_probing(probing, seen, obstacle.message, *remove_probes(children, seen), *discard(live, seen))
+    if writes := logins.secret_writes(children, (body,), probing.for_probe, seen):
+        return while_probing(probing, seen, f"{mention(body)} is about to be written.", *writes)
     return None
 
 
-def _without_result(probing: Probing, body: Body, seen: Seen) -> Decision | None:
-    """None once the import has found nothing."""
+def _wait_for_import(probing: Probing, body: Body, seen: Seen) -> Decision | None:
+    """Creates the import and reports its wait or failure. Returns None once Keystone has answered "not found"."""
     children = probing.children
     probe = seen.of(body)
     if probe is None:
-        return unanswered(probing, seen, f"{mention(body)} is about to be made.", write(Act.CREATE, body))
+        return while_probing(probing, seen, f"{mention(body)} is about to be made.", write(Act.CREATE, body))
     if obstacle := foreign_or_deleting(probe, children.marks):
         writes = discard(probe, seen) if children.marks.own(probe.metadata) else ()
-        return unanswered(probing, seen, obstacle.message, *writes)
+        return while_probing(probing, seen, obstacle.message, *writes)
     if probe.metadata.annotations.get(LOGIN) != probing.digest:
-        return unanswered(probing, seen, "The login has changed.", *remove_probes(children, seen))
+        return while_probing(probing, seen, "The login has changed.", *remove_probes(children, seen))
 
-    words = korc.words(probe)
+    report = korc.latest_message(probe)
     if korc.login_refused(probe) and probing.has_password:
-        refusal = manifests.refusal(children, probing.digest, words)
+        refusal = manifests.refusal(children, probing.digest, report)
         recording = write(Act.APPLY, refusal, log="Keystone has refused the admin")
         return Decision(verdict=_refused(probing), writes=(recording,))
-    if korc.retries(probe):
+    if korc.is_retrying(probe):
         return _failing(probing, body, seen, *_cause(probing, probe))
     if korc.read_probe(probe) is korc.Probe.PENDING:
-        return unanswered(probing, seen, f"{mention(body)} probes the admin login: {words}")
+        return while_probing(probing, seen, f"{mention(body)} probes the admin login: {report}")
     return None
 
 
 def _failing(probing: Probing, body: Body, seen: Seen, reason: str, message: str) -> Decision:
-    if stands(probing, seen) and seen.now < _end_of_patience(body, seen):
+    """Reports a failed probe. A True condition stays for a minute, because a False one stops all orders."""
+    if last_success_holds(probing, seen) and seen.now < _end_of_patience(body, seen):
         return Decision(verdict=working(probing, seen, requeue_after=WAIT_SECONDS))
     return until_next_probe(probing, body, seen, reason, message)
 
 
 def _cause(probing: Probing, probe: Child) -> tuple[str, str]:
-    """Reason and message for a failure that is tried again."""
+    """Returns reason and message for a probe that has failed, and that K-ORC tries again."""
     plane = probing.plane
-    words = korc.words(probe)
-    status = korc.http_status(words)
+    report = korc.latest_message(probe)
+    status = korc.http_status(report)
     if korc.login_refused(probe):
-        message = f"Keystone refuses the application credential of {plane.admin_user!r}. K-ORC: {words}"
+        message = f"Keystone refuses the application credential of {plane.admin_user!r}. K-ORC: {report}"
         return korc.AUTHENTICATION_FAILED, message
     if status == 403:
-        message = f"Keystone accepts the login of {plane.admin_user!r}, but it lacks the role admin. K-ORC: {words}"
+        message = f"Keystone accepts the login of {plane.admin_user!r}, but it lacks the role admin. K-ORC: {report}"
         return korc.CREDENTIAL_DRIFT, message
     if status == 404 and not probing.has_password:
         causes = "The application credential was deleted, or a gateway has no route to Keystone"
-        return _UNREACHABLE, f"{plane.auth_url} answers 404. {causes}. K-ORC: {words}"
+        return korc.ENDPOINT_UNREACHABLE, f"{plane.auth_url} answers 404. {causes}. K-ORC: {report}"
     if status is not None:
         # Also a 401 to a token that Keystone has just issued, as from a node with other Fernet keys.
-        return _UNREACHABLE, f"{plane.auth_url}: {words}"
-    return korc.classify_wait(plane, [probe]) or (reasons.WAITING_FOR_KORC, f"{plane.auth_url}: {words}")
+        return korc.ENDPOINT_UNREACHABLE, f"{plane.auth_url}: {report}"
+    return korc.classify_wait(plane, [probe]) or (reasons.WAITING_FOR_KORC, f"{plane.auth_url}: {report}")
 
 
 def _refused(probing: Probing) -> Verdict:

@@ -1,4 +1,4 @@
-"""The input of a plane's decisions, and the verdicts that hold while a probe has no result.
+"""Holds the input of a plane's decisions, and decides what the plane reports while a probe has no result.
 
 A False condition stops all orders of the plane. A True one therefore outlasts a short outage, and any silence of K-ORC.
 """
@@ -24,17 +24,17 @@ PATIENCE = timedelta(minutes=1)
 
 _TYPE = reasons.ADMIN_CREDENTIAL_READY
 _UNTIL_NEXT_RESULT = {*korc.CLASSES, reasons.KEYSTONE_MISMATCH}
-"""The reasons that are results of a probe."""
+"""The reasons that a failed probe gives. The condition keeps them until the next probe has a result."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Probing:
-    """The login that the spec describes now, and its surroundings.
+    """Describes the login that the plane's spec asks for now, and what the step has read about the plane.
 
     digest        identifies the login
     for_korc      the fingerprints of the values of K-ORC's Secrets
-    for_probe     those of the probe's Secret
-    is_korcs      its source is the Secret that K-ORC reads
+    for_probe     the fingerprints of the values of the probe's Secret
+    is_korcs      the login's source is the Secret that K-ORC reads
     before        the plane's present condition
     has_children  K-ORC has users, projects or services in the plane's namespace
     has_moved     no login is recorded, and K-ORC's present one has another URL
@@ -55,7 +55,7 @@ class Probing:
         return self.children.plane
 
     def record(self, seen: Seen) -> probed.ProbedLogin | None:
-        """The login that was probed last."""
+        """Returns the login that last passed its probe, or None if none is recorded."""
         lease = seen.of(manifests.record(self.children))
         return probed.parsed(lease.metadata.annotations) if lease else None
 
@@ -64,12 +64,12 @@ class Probing:
         return record is not None and record.digest == self.digest
 
     def korcs_writes(self, seen: Seen) -> tuple[Write, ...]:
-        """The writes that give K-ORC this login."""
-        return logins.outdated(self.children, manifests.korcs_logins(self.children), self.for_korc, seen)
+        """Returns the writes that put this login into K-ORC's Secrets."""
+        return logins.secret_writes(self.children, manifests.korcs_logins(self.children), self.for_korc, seen)
 
 
-def stands(probing: Probing, seen: Seen) -> bool:
-    """True if the condition is True for a login that K-ORC and the orders still have."""
+def last_success_holds(probing: Probing, seen: Seen) -> bool:
+    """True if the last probe has succeeded, and K-ORC and the orders still have the login that it probed."""
     if probing.before is None or probing.before.status != "True":
         return False
     if probing.record(seen) is None:
@@ -80,10 +80,10 @@ def stands(probing: Probing, seen: Seen) -> bool:
     return True
 
 
-def unanswered(probing: Probing, seen: Seen, message: str, *writes: Write) -> Decision:
-    """The result of the last probe stands until the next one has a result."""
+def while_probing(probing: Probing, seen: Seen, message: str, *writes: Write) -> Decision:
+    """Returns these writes with the result of the last probe. Without such a result, the condition has `message`."""
     before = probing.before
-    if stands(probing, seen):
+    if last_success_holds(probing, seen):
         verdict = working(probing, seen, requeue_after=WAIT_SECONDS)
     elif before is not None and before.reason in _UNTIL_NEXT_RESULT and not _is_lifted_refusal(probing, before):
         verdict = not_ready(_TYPE, before.reason, before.message)
@@ -93,14 +93,14 @@ def unanswered(probing: Probing, seen: Seen, message: str, *writes: Write) -> De
 
 
 def _is_lifted_refusal(probing: Probing, before: Condition) -> bool:
-    """A refused password is probed again only after a change or a `resync`, so its message is outdated."""
+    """True if the last result was a refused password. It is outdated: a change or a `resync` has led to this probe."""
     return probing.has_password and before.reason == korc.AUTHENTICATION_FAILED
 
 
 def working(
     probing: Probing, seen: Seen, *, requeue_after: float | None = None, until: datetime | None = None
 ) -> Verdict:
-    """The True condition. The watcher wakes the orders when its message changes, so that names the recorded login."""
+    """Returns the True condition. Its message names the recorded login, so that a new login wakes the orders."""
     record = probing.record(seen)
     plane = probed.as_probed(probing.plane, record)
     message = f"K-ORC logs in to {plane.auth_url} as {plane.admin_user!r}, in region {plane.region!r}."

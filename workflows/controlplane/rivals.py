@@ -1,4 +1,4 @@
-"""Which planes are served: those with an External Keystone or with none, unless CobaltCore has them."""
+"""Decides which planes are served: those with an External Keystone or with none, unless CobaltCore has them."""
 
 from __future__ import annotations
 
@@ -18,8 +18,10 @@ _RENEWED_WITHIN = timedelta(minutes=1)
 
 
 def is_servable(plane: Body) -> bool:
+    if _is_cobaltcores(plane):
+        return False
     spec = plane.get("spec") or {}
-    return (_is_external(spec) or has_only_infrastructure(spec)) and not _is_the_references(plane)
+    return _is_external(spec) or has_only_infrastructure(spec)
 
 
 def has_only_infrastructure(spec: Spec) -> bool:
@@ -32,8 +34,8 @@ def has_only_infrastructure(spec: Spec) -> bool:
 
 def duplicate(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None:
     """Refuses all but the oldest External plane of a namespace, because they would share one Secret for K-ORC."""
-    rivals = [each for each in neighbours if _is_external(each.get("spec") or {}) or _is_the_references(each)]
-    first = _first_name(rivals)
+    rivals = [other for other in neighbours if _is_external(other.get("spec") or {}) or _is_cobaltcores(other)]
+    first = _name_of_first(rivals)
     if first in ("", plane.metadata.name):
         return None
     message = (
@@ -45,7 +47,7 @@ def duplicate(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None
 
 def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None:
     """Refuses all but the oldest database of a namespace, because OpenBao has one connection for each namespace."""
-    first = _first_name([each for each in neighbours if ControlPlane.model_validate(each).issues_credentials])
+    first = _name_of_first([other for other in neighbours if ControlPlane.model_validate(other).issues_credentials])
     if first in ("", plane.metadata.name):
         return None
     message = (
@@ -57,8 +59,10 @@ def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdi
 
 def reference_running(condition: str, lease: Body | None, now: datetime) -> Verdict | None:
     """Refuses the plane while CobaltCore renews this Lease."""
-    spec = (lease or {}).get("spec") or {}
-    if lease is None or not (spec.get("holderIdentity") and spec.get("renewTime")):
+    if lease is None:
+        return None
+    spec = lease.get("spec") or {}
+    if not spec.get("holderIdentity") or not spec.get("renewTime"):
         return None
     if now - datetime.fromisoformat(spec["renewTime"]) > _RENEWED_WITHIN:
         return None
@@ -74,15 +78,16 @@ def _is_external(spec: Spec) -> bool:
     return bool(keystone.get("mode") == "External")
 
 
-def _first_name(planes: Sequence[Body]) -> str:
+def _name_of_first(planes: Sequence[Body]) -> str:
     if not planes:
         return ""
     return str(min(planes, key=_rank)["metadata"]["name"])
 
 
-def _is_the_references(plane: Body) -> bool:
+def _is_cobaltcores(plane: Body) -> bool:
     return REFERENCE_FINALIZER in (plane["metadata"].get("finalizers") or ())
 
 
 def _rank(plane: Body) -> tuple[bool, str, str]:
-    return not _is_the_references(plane), plane["metadata"]["creationTimestamp"], plane["metadata"]["name"]
+    """Sorts CobaltCore's planes first, and then the oldest."""
+    return not _is_cobaltcores(plane), plane["metadata"]["creationTimestamp"], plane["metadata"]["name"]
