@@ -133,8 +133,3 @@ def _fill(values: Values, body: Object) -> Object:
     if body["metadata"]["name"].endswith(LOGIN):
         return with_values(body, values)
     return with_values(body, {"value": passwords.new()})  # the secret of a new credential
-
-
-# Former names.
-Access = KorcLogin
-access = build_korc_login

@@ -82,7 +82,7 @@ async def revoke_credentials(ctx: StepContext) -> Removing:
     return await credentials.revoke(ctx, await _access_for_teardown(ctx))
 
 
-async def _access_for_teardown(ctx: StepContext) -> credentials.Access | None:
+async def _access_for_teardown(ctx: StepContext) -> credentials.KorcLogin | None:
     """Returns the user's login, or None if it is unknown. The teardown then goes on with the plane's admin."""
     try:
         targets = await references.targets(ctx)
@@ -104,7 +104,7 @@ async def request_credential(ctx: StepContext, generation: int) -> None:
 
 async def _access(
     ctx: StepContext, series: Series, member: Membership, targets: Mapping[str, Sequence[Object]]
-) -> credentials.Access | Verdict:
+) -> credentials.KorcLogin | Verdict:
     """Returns the user's password login with which K-ORC makes credentials, or the condition while there is none."""
     plane = ctx.plane
     if not member.project.project_name:
@@ -117,7 +117,7 @@ async def _access(
     if not plane.service_auth_url:
         message = not_published(plane.key, "the management cluster")
         return not_ready(reasons.CREDENTIAL_READY, NOT_PUBLISHED, message, REFRESH_SECONDS)
-    access = await credentials.access(ctx, series, password)
+    access = await credentials.build_korc_login(ctx, series, password)
     if access is None:
         return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING_FOR_CA, no_authority(plane))
 

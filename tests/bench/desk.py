@@ -317,6 +317,6 @@ def _answered(probe: Object) -> bool:
 
 def available(child: Object) -> bool:
     seen = parsed(child)
-    if words := korc.terminal(seen):
+    if words := korc.terminal_error(seen):
         raise Unexpected(f"K-ORC has given up on {seen.metadata.name}: {words}")
     return korc.up_to_date(seen)

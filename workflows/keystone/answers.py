@@ -115,7 +115,7 @@ def waiting(message: str, child: Child | None, *writes: Write) -> ChildState:
 
 def is_given_up(probe: Child, now: datetime) -> bool:
     """True if K-ORC has stopped on the import a while ago, as it does after a 404."""
-    return korc.terminal(probe) is not None and now - (probe.metadata.creation_timestamp or now) >= _RETRY
+    return korc.terminal_error(probe) is not None and now - (probe.metadata.creation_timestamp or now) >= _RETRY
 
 
 def _search_again(searches: Sequence[Body], answer: Body, message: str, seen: Seen) -> ChildState:
@@ -133,12 +133,12 @@ def _search_again(searches: Sequence[Body], answer: Body, message: str, seen: Se
 
 def _resolved(probe: Child) -> bool:
     """True if the import has an id. K-ORC may never report more, as for a description longer than its CRD allows."""
-    return bool(probe.status.id) and korc.terminal(probe) is None
+    return bool(probe.status.id) and korc.terminal_error(probe) is None
 
 
 def _resolved_at(probe: Child) -> datetime | None:
     """Returns when the import resolved. If K-ORC has reported only the id, the import's creation stands for that."""
-    return korc.latched_since(probe) if korc.up_to_date(probe) else probe.metadata.creation_timestamp
+    return korc.reported_at(probe) if korc.up_to_date(probe) else probe.metadata.creation_timestamp
 
 
 def _resolved_at_once(probe: Child) -> bool:

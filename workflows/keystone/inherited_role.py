@@ -27,5 +27,5 @@ def blocks(child: Child) -> bool:
     """True if an inherited grant keeps K-ORC from finishing this child's deletion."""
     if child.kind != KORC_ROLE_ASSIGNMENT or not child.deleting:
         return False
-    message = korc.words(child)
+    message = korc.latest_message(child)
     return _SEVERAL_MATCHES in message or _NO_DIRECT_GRANT in message

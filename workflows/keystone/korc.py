@@ -366,11 +366,3 @@ def unlatch_due(child: Child, seen: Seen) -> bool:
         # Not even `resync` shortens this pause, because Keystone locks a user out after several refused logins.
         return seen.now - unlatched_at > _PAUSE_AFTER_REFUSAL
     return CLEARINGS.is_due(child, seen)
-
-
-# Former names.
-words = latest_message
-terminal = terminal_error
-temporary = may_recover
-retries = is_retrying
-latched_since = reported_at

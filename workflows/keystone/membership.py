@@ -164,10 +164,3 @@ def _is_usable(order: Body, condition: Body, *, by_name: bool) -> bool:
         return bool(order["status"].get("passwordGeneration"))
     # A resource that was renamed by hand still has its id.
     return condition.get("reason") == findings.CHANGED and not by_name
-
-
-# Former names.
-refusal = check_references
-unusable = check_reference
-bound = granted
-withdrawn = check_withdrawn

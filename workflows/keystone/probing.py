@@ -52,7 +52,7 @@ class Probed:
     folded_claim    the Lease by which earlier releases claimed all spellings (`workflows.keystone.legacy`)
     adopt           the order may adopt an existing resource, so there is no probe
     same            with `adopt`: True if a Keystone name and resource fields identify the wanted resource
-    blind           the child is ready once it is Available, even while K-ORC is still applying a later spec
+    any_generation  the child is ready once it is Available, even while K-ORC is still applying a later spec
     exact           a write requires the version that was read, to preserve concurrent changes
     """
 
@@ -64,7 +64,7 @@ class Probed:
     folded_claim: str = ""
     adopt: bool = False
     same: Callable[[str, dict[str, Any]], bool] = lambda _name, _resource: False
-    blind: bool = False
+    any_generation: bool = False
     exact: bool = False
 
     @property

@@ -256,7 +256,7 @@ def _as_reported(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Chil
 def _is_ready(probed: Probed, child: Child, wanted: Body) -> bool:
     if not child.status.id:
         return False
-    if not probed.blind:
+    if not probed.any_generation:
         return korc.up_to_date(child)
     # The rename from the interim name is the one update that has to be finished.
     name = wanted["spec"]["resource"].get("name")

@@ -241,7 +241,7 @@ def _would_delete_foreign(child: Child, seen: Seen) -> bool:
 
 def _before_keystone(child: Child, seen: Seen) -> ChildState | None:
     """The state of a child without an id that K-ORC has not sent to Keystone, or is creating now."""
-    if korc.terminal(child) is not None or korc.retries(child):
+    if korc.terminal_error(child) is not None or korc.is_retrying(child):
         return None
     progressing = find(child.status.conditions, "Progressing")
     if progressing is not None and progressing.message.startswith("Waiting for "):
@@ -250,7 +250,7 @@ def _before_keystone(child: Child, seen: Seen) -> ChildState | None:
         )
     created_at = child.metadata.creation_timestamp
     if created_at is None or seen.now - created_at < CREATE_GRACE:
-        message = f"It is being created at this moment: {korc.words(child)}"
+        message = f"It is being created at this moment: {korc.latest_message(child)}"
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     return None
 

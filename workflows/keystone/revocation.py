@@ -200,7 +200,7 @@ def admin_refused(child: Child) -> bool:
     """True if Keystone has refused the admin's deletion of this credential."""
     if child.kind != KORC_APPLICATION_CREDENTIAL or korc.has_users_login(child):
         return False
-    return korc.is_reported(child) and korc.http_status(korc.words(child)) == 403
+    return korc.is_reported(child) and korc.http_status(korc.latest_message(child)) == 403
 
 
 def probes_of(child: Child) -> set[str]:

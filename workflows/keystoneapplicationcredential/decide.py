@@ -51,11 +51,11 @@ def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]
     references  the orders that this one refers to, under "user", "project" and "role"
     """
     assignments = references["role"]
-    if refused := membership.refusal(reasons.CREDENTIAL_READY, inputs, references):
+    if refused := membership.check_references(reasons.CREDENTIAL_READY, inputs, references):
         return refused
-    if refused := membership.withdrawn(reasons.CREDENTIAL_READY, assignments):
+    if refused := membership.check_withdrawn(reasons.CREDENTIAL_READY, assignments):
         return refused
-    if not membership.bound(assignments):
+    if not membership.granted(assignments):
         spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
         message = (
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of KeystoneUser"
@@ -140,7 +140,7 @@ def series(
     """Describes the application credentials that the order is to have."""
     ref = inputs.ref
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
-    bound = membership.bound(assignments)
+    bound = membership.granted(assignments)
     return Series(
         children=children,
         title=f"{ref.kind} {ref.key}",

@@ -232,7 +232,7 @@ def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword
         ),
         adopt=account.adopt,
         same=is_same_user,
-        blind=True,
+        any_generation=True,
         exact=True,  # a write must not overwrite a request for a new password that has arrived since the read
     )
     return provisioning.decide_probed(order.ref, probed, seen)

@@ -136,7 +136,7 @@ def _user(order: UserOrder, generation: int) -> probing.Probed:
             remedy="An order never takes over a user: delete this order and pick another userName.",
             recreate="Delete this order and create it again.",
         ),
-        blind=True,
+        any_generation=True,
     )
 
 
@@ -156,7 +156,7 @@ def _status(order: UserOrder, live: Child | None, seen: Seen) -> KeystoneUserSta
 def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
     message = (
         f"Keystone keeps refusing generation {passwords.generation_of(user)} of the password. Generation"
-        f" {status.password_generation} stays valid meanwhile. K-ORC: {korc.words(user)}"
+        f" {status.password_generation} stays valid meanwhile. K-ORC: {korc.latest_message(user)}"
     )
     return Decision(verdict=not_ready(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
 

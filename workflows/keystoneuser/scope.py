@@ -43,7 +43,7 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
 
     references  that KeystoneProject under "project", and all KeystoneRoleAssignments on it under "role"
     """
-    refused = membership.unusable(DELIVERY_READY, inputs, "project", name, references["project"], by_name=True)
+    refused = membership.check_reference(DELIVERY_READY, inputs, "project", name, references["project"], by_name=True)
     if refused and refused.reason != membership.WAITING_FOR_PROJECT:
         return ProjectScope(refused=refused)
 
@@ -54,10 +54,10 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
         return ProjectScope(project, refused)
 
     roles = [role for role in references["role"] if role["spec"].get("userRef", {}).get("name") == inputs.ref.name]
-    if not membership.bound(roles):
+    if not membership.granted(roles):
         message = (
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of this user on"
             f" KeystoneProject {name!r}, which spec.secret.projectRef names. Order a role, or remove that field."
         )
         return ProjectScope(project, not_ready(DELIVERY_READY, membership.NO_ROLE, message, REFRESH_SECONDS))
-    return ProjectScope(project, membership.withdrawn(DELIVERY_READY, roles))
+    return ProjectScope(project, membership.check_withdrawn(DELIVERY_READY, roles))

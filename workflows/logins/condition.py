@@ -145,7 +145,11 @@ def _rotation_deadline(generations: Generations) -> datetime | None:
     is_rotating = generations.wanted != generations.live
 
     successor = generations.credentials.get(generations.wanted) if is_rotating else None
-    if successor is not None and korc.http_status(korc.words(successor)) and successor.metadata.creation_timestamp:
+    if (
+        successor is not None
+        and korc.http_status(korc.latest_message(successor))
+        and successor.metadata.creation_timestamp
+    ):
         return successor.metadata.creation_timestamp + korc.REFUSAL_PATIENCE
 
     if status.expires_at is None:

@@ -202,7 +202,7 @@ def _existing_successor(generations: Generations, number: int, login_state: Chil
     if state.ready and unchecked:
         # Clients may be using a restored credential. It can get its grace period only once K-ORC has found it.
         child = generations.credentials[unchecked[0]]
-        message = f"K-ORC has yet to find generation {unchecked[0]}: {korc.words(child)}"
+        message = f"K-ORC has yet to find generation {unchecked[0]}: {korc.latest_message(child)}"
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     return state
 

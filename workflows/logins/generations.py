@@ -250,7 +250,7 @@ class Generations(Overlap):
             return Origin.RESTORED if was_delivered else Origin.RECREATED
 
         child = self.credentials[number]
-        korc_has_looked = korc.idle(child) or bool(korc.http_status(korc.words(child)))
+        korc_has_looked = korc.idle(child) or bool(korc.http_status(korc.latest_message(child)))
         may_work = self.has_secret(number) and not self._is_gone(number) and not self.expired(number)
         return Origin.UNCHECKED if may_work and not korc_has_looked else Origin.RESTORED
 
@@ -285,4 +285,4 @@ class Generations(Overlap):
 
 def failed(credential: Child) -> bool:
     """True if Keystone has refused the credential for good, so that only a higher generation can work."""
-    return not korc.temporary(credential) and not korc.vanished(credential)
+    return not korc.may_recover(credential) and not korc.vanished(credential)

@@ -129,7 +129,9 @@ def _senders(children: Manifests, seen: Seen) -> list[Child]:
         credentials_ref = child.spec.get("cloudCredentialsRef") or {}
         if credentials_ref.get("secretName") != secret_name:
             continue
-        misses_document = secret_name in korc.words(child)  # K-ORC names the Secret only if it cannot read a login
+        misses_document = secret_name in korc.latest_message(
+            child
+        )  # K-ORC names the Secret only if it cannot read a login
         is_at_work = not korc.idle(child) and not misses_document
         if is_at_work or korc.login_refused(child):
             senders.append(child)

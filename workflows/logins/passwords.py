@@ -135,7 +135,7 @@ def decide_applied(children: Manifests, number: int, user: Child | None, now: da
     """Returns a state that is ready while Keystone has this generation's password, and it has not expired."""
     if user is None or not is_applied(children, user, number):
         name = children.name(f"{STEM}{number}")
-        detail = f": {korc.words(user)}" if user else "."
+        detail = f": {korc.latest_message(user)}" if user else "."
         message = f"Generation {number} of the password is not applied to the user yet (Secret {name}){detail}"
         return ChildState(phase=Phase.WAITING, message=message, child=user)
 
@@ -163,7 +163,7 @@ def keeps_refusing(children: Manifests, user: Child, seen: Seen) -> bool:
     is_changing = bool(applied_password(user)) and not is_applied(children, user, number)
     if not is_changing or has_expired(user, seen.now):
         return False
-    if korc.http_status(korc.words(user)) is None:  # Keystone has not answered, so it has not refused
+    if korc.http_status(korc.latest_message(user)) is None:  # Keystone has not answered, so it has not refused
         return False
     next_secret = seen.of(secret(children, number))
     created_at = next_secret.metadata.creation_timestamp if next_secret else None

@@ -191,7 +191,7 @@ async def provision_account_credential(shared: StepContext) -> Decision:
     return replace(decision, fields={"account": account.serialized()})
 
 
-async def _access(ctx: ServiceContext, series: Series) -> credentials.Access | Decision:
+async def _access(ctx: ServiceContext, series: Series) -> credentials.KorcLogin | Decision:
     """Returns the login with which K-ORC makes application credentials, or the condition while there is none."""
     if not (ctx.account.roles or ctx.account.adopt):
         return waiting("An application credential needs a role on its project: add one to spec.account.roles.")
@@ -199,7 +199,7 @@ async def _access(ctx: ServiceContext, series: Series) -> credentials.Access | D
         return waiting(not_published(ctx.plane.key, ctx.inputs.ref.location))
     if not (hidden_password := await read_password(ctx)):
         return waiting("The account's password cannot be read, and K-ORC needs it to make application credentials.")
-    return await credentials.access(ctx, series, hidden_password) or waiting(no_authority(ctx.plane))
+    return await credentials.build_korc_login(ctx, series, hidden_password) or waiting(no_authority(ctx.plane))
 
 
 @implements(kind.ROTATION)

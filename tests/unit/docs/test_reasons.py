@@ -126,7 +126,6 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
         - {membership.ROTATION_REFUSED, membership.NO_ROLE}
         - {each.hold for each in REGISTRY.references},
     }
-    known["membership.refusal"] = known["membership.check_references"]
     for node in (node for tree in sources(name.lower()) for node in ast.walk(tree)):
         is_read = isinstance(node, ast.Name | ast.Attribute) and isinstance(node.ctx, ast.Load)
         text = ast.unparse(node) if is_read else ""

@@ -27,14 +27,14 @@ from workflows.keystone.korc import (
     Probe,
     classify,
     classify_wait,
-    latched_since,
+    latest_message,
     read_probe,
+    reported_at,
     stalled,
-    terminal,
+    terminal_error,
     transport_latched,
     unlatch_due,
     up_to_date,
-    words,
 )
 from workflows.reconcile.observed import Seen
 
@@ -84,7 +84,7 @@ def test_available_is_true_at_the_declared_generation(conditions: tuple[dict[str
 def test_terminal_is_a_reason_at_the_declared_generation(
     conditions: tuple[dict[str, Any], ...], expected: str | None
 ) -> None:
-    assert terminal(korc(*conditions)) == expected
+    assert terminal_error(korc(*conditions)) == expected
 
 
 @pytest.mark.row("K01")
@@ -147,10 +147,10 @@ def test_nothing_stalls_that_says_nothing() -> None:
 
 def test_the_last_words_are_those_of_progress_first() -> None:
     two = (condition("Available", "False", "", "second"), condition("Progressing", "True", "", "first"))
-    assert words(korc(*two)) == "first"
-    assert words(korc(two[0])) == "second"
-    assert words(korc(condition("Progressing", "True"), two[0])) == "second"
-    assert "not reported" in words(korc())
+    assert latest_message(korc(*two)) == "first"
+    assert latest_message(korc(two[0])) == "second"
+    assert latest_message(korc(condition("Progressing", "True"), two[0])) == "second"
+    assert "not reported" in latest_message(korc())
 
 
 CLASSES = [
@@ -346,5 +346,5 @@ def test_clearings_are_counted_until_hours_pass_without_one() -> None:
 
 def test_when_it_was_latched() -> None:
     since = NOW - timedelta(minutes=7)
-    assert latched_since(korc(*stopped(since=since))) == since
-    assert latched_since(korc()) is None
+    assert reported_at(korc(*stopped(since=since))) == since
+    assert reported_at(korc()) is None

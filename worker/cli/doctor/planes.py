@@ -129,7 +129,7 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     raw = await clusters.management.get(KORC_DOMAIN, plane.namespace, plane.domain_handle)
     domain = child_of(KORC_DOMAIN, raw) if raw else None
     if domain is None or not korc.up_to_date(domain):
-        message = korc.words(domain) if domain else "it does not exist"
+        message = korc.latest_message(domain) if domain else "it does not exist"
         text = f"{plane.key}: the import of its admin domain, Domain {plane.domain_handle}, is not Available: {message}"
         checks.append(fail(AREA, text, "see K-ORC: is it running, and does Keystone answer it?"))
     return checks or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC has imported its domain")]

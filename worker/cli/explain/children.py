@@ -145,11 +145,11 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     if kind is LEASE:
         return "there", f"held by {(raw.get('spec') or {}).get('holderIdentity') or 'nobody'}"
     if kind.group == KORC_GROUP:
-        if (error := korc.terminal(child)) is not None:
+        if (error := korc.terminal_error(child)) is not None:
             return "failed", error
         if (finding := record.finding_of(child)) is not None:
             return "failed", f"{finding.reason} since {rfc3339(finding.since)}"
-        return ("ready", "") if korc.up_to_date(child) else ("waiting", korc.words(child))
+        return ("ready", "") if korc.up_to_date(child) else ("waiting", korc.latest_message(child))
     ready = find(child.status.conditions, "Ready")
     if ready is None:
         if not kind.group or kind == VAULT_DYNAMIC_SECRET:
