@@ -157,7 +157,7 @@ def registration(body: Object) -> object:
 
 
 def without_status(body: Object) -> bool:
-    """True if the child's controller has not reported yet, so the creating step has already seen this state."""
+    """True if an object has no conditions yet and is not being deleted. Its creation needs no signal."""
     return not conditions_of(body) and not _meta(body).get("deletionTimestamp")
 
 

@@ -25,7 +25,7 @@ _NOTHING = {"c5c3.io/start-check": "none"}
 
 
 async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
-    """Waits until the management cluster responds. Raises `CannotStart` if a check fails."""
+    """Waits for the management cluster. Raises `CannotStart` if a right or an order's CRD is missing there."""
     missing: list[str] = []
     for source in sources_of(registry):
         if not await _may_list(cluster, source.kind, None, _NOTHING, required=source.is_order):

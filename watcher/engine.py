@@ -174,7 +174,8 @@ class Engine:
             if cluster.name and not source.on_targets:
                 continue
             # Children other than Secrets exist only where a plane has placed its Keystone.
-            limits = placed if source.is_child and source.kind != SECRET else namespaces
+            only_placed = source.is_child and source.kind != SECRET
+            limits = placed if only_placed else namespaces
             streams += [self._stream(source, cluster, namespace) for namespace in limits or (None,)]
         self.streams += streams
         self._start.begin(cluster.name)
@@ -268,7 +269,7 @@ class Engine:
             self.engaged.pop(name, None)
 
     async def _listen(self, cluster: Cluster, secret: Object, changed: asyncio.Event) -> None:
-        """Runs the streams of a target cluster until its Secret's content changes."""
+        """Runs the streams of a target cluster until the data of its registration Secret changes."""
         name = cluster.name
         self.index.names.register(Registration.of(secret))
         self.index.registrations[name] = secret["metadata"].get("uid", "").encode() + _content(secret)
@@ -293,7 +294,7 @@ class Engine:
             _log.info("cluster %s: stopped the watches of its registration", name)
 
     async def _until_different(self, secret: Object, changed: asyncio.Event) -> None:
-        """Returns when the Secret is deleted or its data changes."""
+        """Waits until this registration Secret is deleted or its data changes."""
         while True:
             await changed.wait()
             changed.clear()

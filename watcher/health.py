@@ -54,7 +54,7 @@ class Health:
 
 
 async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) -> web.AppRunner:
-    """Serves the three paths until the runner's `cleanup`. Raises OSError if the address cannot be bound."""
+    """Starts serving /healthz, /readyz and /metrics. Raises OSError if the address cannot be bound."""
 
     async def readyz(_: web.Request) -> web.Response:
         why = health.why_not_ready()

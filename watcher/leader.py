@@ -90,7 +90,7 @@ class Leader:
             await self._cluster.update(LEASE, self._with_holder(lease, holder=""))
 
     async def _hold(self, work: asyncio.Future[None]) -> None:
-        """Returns when the Lease is lost, could not be renewed in time, or the work ended by itself."""
+        """Renews the Lease until it is lost, cannot be renewed in time, or `work` ends by itself."""
         renewed = time.monotonic()
         while time.monotonic() - renewed < self._duration * 2 / 3:
             done, _ = await asyncio.wait([work], timeout=self._renew * random.uniform(0.5, 1))

@@ -100,7 +100,7 @@ async def lead(
     health: Health,
     temporal_id: str = "",
 ) -> None:
-    """Does the work of the active replica until it is cancelled.
+    """Watches the clusters and signals the orders, as the active replica, until it is cancelled.
 
     temporal_id  identifies a Temporal that has started empty, so that every order is signalled and gets a run
     """

@@ -73,7 +73,7 @@ async def _obstacles_on(cluster: Cluster, namespaces: Sequence[str | None]) -> l
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Prints the obstacles and returns the exit code."""
+    """Prints the orders that prevent an uninstall. Returns 1 if there are any or a cluster cannot be read, else 0."""
     purpose = "Exits with 1 while any cluster has orders. It changes nothing."
     settings = start.configure(WatcherSettings, argv, "python -m watcher.uninstall", purpose)
     try:

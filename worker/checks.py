@@ -39,7 +39,7 @@ _POLL_SECONDS = 1.0
 async def check_cluster(
     cluster: Cluster, settings: WorkerSettings, registry: Registry, *, patience: float = 30.0
 ) -> None:
-    """Raises CannotStart unless the required kinds are readable and CobaltCore is not in the way."""
+    """Raises CannotStart if a required kind cannot be read, or if CobaltCore is serving the same cluster."""
     await _wait_for_cluster(cluster, settings, patience)
     needed = tuple(dict.fromkeys((*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)))
     if missing := await _unserved(cluster, needed, settings.operator_namespace):

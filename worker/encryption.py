@@ -33,7 +33,7 @@ _NONCE_BYTES = 12
 
 
 class BadKeys(ValueError):
-    """The folder of keys cannot be used; one sentence with the remedy."""
+    """The folder of payload keys cannot be used. The message is one sentence with the remedy."""
 
 
 class CannotOpen(Exception):

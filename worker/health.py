@@ -40,7 +40,7 @@ Why = Callable[[], Awaitable[str]]
 
 
 class Polling:
-    """Asks Temporal whether this worker polls, at most every few seconds."""
+    """Asks Temporal whether it has seen this worker poll lately. The answer is cached for a few seconds."""
 
     def __init__(self, worker: Worker, identity: str) -> None:
         self._worker = worker
@@ -100,7 +100,7 @@ class Polling:
 async def serve(
     bind: tuple[str | None, int], why_not_ready: Why, metrics: Metrics, why_not_polling: Why | None = None
 ) -> web.AppRunner:
-    """Serves the three paths until the runner's `cleanup`. Raises OSError if the address cannot be bound.
+    """Starts serving /healthz, /readyz and /metrics. Raises OSError if the address cannot be bound.
 
     A scrape runs the readiness check too, so the polling gauge does not depend on probes.
 

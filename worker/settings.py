@@ -48,7 +48,7 @@ LONGEST_STEP_SECONDS = 25
 
 
 class BadSettings(Exception):
-    """Invalid settings, one error per line."""
+    """The settings are invalid. The message has one line for each error."""
 
 
 def _host_port(value: str) -> str:

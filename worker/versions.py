@@ -22,7 +22,7 @@ _FIRST_POLL_SECONDS = 3.0  # a deployment is there once its first worker has pol
 
 
 async def follow(client: Callable[[], Client], deployment: str, build: str) -> None:
-    """Polls the routing for the worker's lifetime, always with its current client."""
+    """Logs whenever this worker version starts or stops getting orders. `client` returns the current client."""
     logged = ""
     served = False
     pause = _FIRST_POLL_SECONDS

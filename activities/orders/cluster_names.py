@@ -44,11 +44,11 @@ class Match(Enum):
 
 
 class AnotherName(Exception):
-    """An order may be served under another name of its cluster. The message gives the remedy."""
+    """Raised if the order's children may belong to an order on a silent cluster. The message has the remedy."""
 
 
 class ClusterNames:
-    """Resolves the names of target clusters for the steps."""
+    """Finds the names under which an order's target cluster is, or was, registered."""
 
     def __init__(self, clusters: Clusters, registry: Registry) -> None:
         self._registry = registry
@@ -122,7 +122,7 @@ class ClusterNames:
         return names - {""}
 
     async def _inherits_claim(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
-        """True if the holder's claim belongs to this order: its registration is gone, or reaches this order."""
+        """True if a claim under another cluster name is this order's: that name is gone, or is the same cluster."""
         registrations = await self._registrations()
         other = _named(registrations, holder.cluster)
         own = _named(registrations, ref.cluster)
@@ -138,6 +138,7 @@ class ClusterNames:
         return match is not Match.DIFFERENT
 
     async def _match(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> Match:
+        """Reads the order through the other registration, and compares its uid. Negative answers are cached."""
         if own.name == other.name:
             return Match.SAME
         now = time.monotonic()

@@ -56,7 +56,7 @@ class Orders:
 
     @activity.defn(name="admit")
     async def admit(self, ref: OrderRef) -> Admitted:
-        """Reads order and plane, runs the gates, sets the finalizer, and checks an order that was Ready."""
+        """Reads order and plane, runs the gates, and adds the finalizer. A Ready order also gets a read-only check."""
         with at_boundary():
             admitted, raw, home = await self._read_with_gates(ref)
             if admitted.state is not State.PRESENT or raw is None or home is None or admitted.trouble:
@@ -82,7 +82,7 @@ class Orders:
 
     @activity.defn(name="examine")
     async def examine(self, ref: OrderRef) -> Admitted:
-        """Reads a deleted order and its plane. No gate stops a deletion."""
+        """Reads a deleted order and its plane for the teardown. It runs no gates, because none stops a deletion."""
         with at_boundary():
             admitted = await self._read_without_gates(ref)
             needs_teardown = admitted.state is State.DELETING and admitted.order.finalized
@@ -118,7 +118,7 @@ class Orders:
 
     @activity.defn(name="release")
     async def release(self, inputs: StepInput) -> None:
-        """Removes our finalizer, and no other."""
+        """Removes our finalizer from the order, and leaves all other finalizers."""
         with at_boundary():
             home = await self._home(inputs.ref)
             kind = self._kinds[inputs.ref.kind]
@@ -138,7 +138,7 @@ class Orders:
 
     @activity.defn(name="settle")
     async def poll(self, wait: Wait) -> None:
-        """Checks the order without writing. It fails benignly, and is retried, until a reconciliation is due."""
+        """Returns once the order needs a reconciliation. Until then each attempt fails benignly, and is retried."""
         info = activity.info()
         # Both times are the server's: a worker whose clock is wrong must not refresh too early or never.
         age = (info.started_time - info.scheduled_time).total_seconds()
@@ -338,7 +338,7 @@ def _is_as_before(admitted: Admitted, wait: Wait, expected: State) -> bool:
 
 
 def _broken(kind: OrderKind, result: CheckResult) -> bool:
-    """True if a delivery, or a step that leads to it, is not True. The delivered credential may not work then."""
+    """True if the check shows that the delivered credential may not work: its step, or an earlier one, is False."""
     chain = {linked.condition.type for step in kind.steps if step.after for linked in (step, step.after)}
     return kind.delivers and any(not verdict.status and verdict.type in chain for verdict in result.outcome.verdicts)
 

@@ -20,7 +20,7 @@ _log = logging.getLogger(__name__)
 
 @contextmanager
 def with_status(**fields: Any) -> Iterator[None]:
-    """Attaches these status fields to any `Failure` raised in the block."""
+    """Attaches status fields to a `Failure` raised in the block, so that the order reports them with the error."""
     try:
         yield
     except Failure as error:
@@ -36,7 +36,7 @@ def another_attempt(error: ClusterError) -> bool:
 
 @contextmanager
 def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
-    """Wraps one cleanup action for an order whose ControlPlane is gone.
+    """Keeps an error of one cleanup action from blocking the deletion of an order whose ControlPlane is gone.
 
     There is no later cleanup, so a transient error is raised while attempts remain. Any other `ClusterError` is logged
     and does not hold the finalizer.

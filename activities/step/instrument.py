@@ -48,6 +48,6 @@ def observe(metric: str, seconds: float) -> None:
 
 
 def _is_expected(error: Exception) -> bool:
-    """True if the step merely became obsolete, or the error is marked benign."""
+    """True if the error is not to be counted: the order has changed meanwhile, or the error is marked benign."""
     benign = isinstance(error, ApplicationError) and error.category is ApplicationErrorCategory.BENIGN
     return benign or isinstance(error, Moved)

@@ -65,7 +65,7 @@ class StepRunner:
             self.activities[inspector.activity] = activity.defn(name=inspector.activity)(self._inspection(inspector))
 
     async def check(self, inputs: StepInput) -> CheckResult:
-        """Checks an order without writing."""
+        """Runs the order's steps without writing. Returns their outcome, and whether any wants to write."""
         ctx = await self._context(inputs)
         due = False
 
@@ -81,7 +81,7 @@ class StepRunner:
         return CheckResult(_with_retries(outcome, ctx), due or ctx.retries.due)
 
     async def check_removal(self, inputs: StepInput) -> Remains:
-        """Checks a deleted order without writing."""
+        """Runs a deleted order's removal without writing, and returns what is left."""
         return await removal.remove(await self._context(inputs), self.registry, self.functions)
 
     async def request_rotation(self, ctx: StepContext, inputs: StepInput, generation: int) -> None:

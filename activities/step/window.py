@@ -71,7 +71,7 @@ class Window(CustomSlotSupplier, Interceptor):
 
     @contextmanager
     def running(self) -> Iterator[Running]:
-        """Wraps the execution of an activity."""
+        """Counts an activity as running during the block, and reports the number of free slots."""
         running = self._backends.enter()
         self._running.add(running)
         self._report(self.slots - len(self._running))
@@ -135,7 +135,7 @@ class _Workflow(WorkflowInboundInterceptor):
 
 
 class _Queued(WorkflowOutboundInterceptor):
-    """Sends through the queue every activity that must not overtake other orders."""
+    """Disables eager execution for first steps and polls, so that they wait their turn in Temporal's queue."""
 
     def start_activity(self, input: StartActivityInput) -> workflow.ActivityHandle[Any]:
         eager = input.priority.priority_key == FINISHING or input.activity in (ADMIT.name, EXAMINE.name)

@@ -80,7 +80,7 @@ class EventHandler:
 
     @property
     def remembered(self) -> int:
-        """The number of snapshots."""
+        """The number of objects of which the handler keeps a snapshot."""
         return len(self._snapshots)
 
     def orphans(self, listed: Callable[[OrderRef], bool]) -> int:
@@ -146,13 +146,13 @@ class EventHandler:
             self._enqueue(waiting)
 
     def remember(self, body: Object) -> None:
-        """Records an object without signalling, unless an event has brought it meanwhile."""
+        """Takes a snapshot of an object that was read directly, unless it has one. No order is signalled."""
         event = self._parsed(body)
         if event is not None and event.key not in self._snapshots:
             self._remember(event)
 
     def close(self) -> None:
-        """Takes the snapshots out of the index's tally when the stream ends."""
+        """Forgets all objects when the stream ends, so that they no longer count in the orders' fingerprints."""
         for key in list(self._snapshots):
             self._forget(key)
 
@@ -172,7 +172,7 @@ class EventHandler:
         return self._unreadable(event.key) if orders is None else orders
 
     def _record(self, event: _Event) -> set[OrderRef]:
-        """Updates the snapshot. If the object moved between orders, the result includes the previous ones."""
+        """Updates the object's snapshot, and returns the orders to signal, including those that it named before."""
         key = event.key
         body = event.body
         before = self._snapshots.get(event.key)
@@ -310,7 +310,7 @@ class EventHandler:
         return frozenset(ref for ref in named if self._source.near(ref, place, self._index))
 
     def _orders(self, key: Name, mapping: Callable[[], Iterable[OrderRef]]) -> frozenset[OrderRef]:
-        """Evaluates a mapping. A malformed object is logged, and affects no order."""
+        """Returns the orders that `mapping` yields. If the object is malformed, logs that and returns none."""
         orders = _unless_malformed(lambda: frozenset(mapping()))
         return frozenset(self._unreadable(key)) if orders is None else orders
 

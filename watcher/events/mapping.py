@@ -45,7 +45,7 @@ def never(_: object) -> bool:
 
 
 def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
-    """True in the namespace of the order or of its plane.
+    """True if the order can have children in this place: its own namespace, or its plane's.
 
     True everywhere for an unknown order, so that the children of a deleted order are noticed.
     """
@@ -96,7 +96,7 @@ class EventSource:
 
     @property
     def metadata_only(self) -> bool:
-        """The watcher never receives the data of a Secret."""
+        """True for Secrets, so that the watcher never receives their data."""
         return self.kind == SECRET
 
     @property
@@ -106,7 +106,7 @@ class EventSource:
 
 
 def itself(kind: Kind, serves: Callable[[Object], bool] = lambda _body: True) -> Mapper:
-    """Maps an order to itself, and an object of the kind that this program does not serve to nothing."""
+    """Maps an order's object to its own reference, or to nothing if this program does not serve it."""
 
     def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
         if serves(body):
@@ -204,7 +204,7 @@ def citing_deleted(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
 
 
 def has_consumer_name(name: str) -> bool:
-    """True if an order could deliver its credentials into a Secret of this name."""
+    """True if a Secret of this name could be an order's delivered Secret, which ends in `-credentials`."""
     return name.endswith(_CONSUMER)
 
 

@@ -19,7 +19,7 @@ _log = logging.getLogger(__name__)
 
 
 async def remember_named_secrets(index: Index, streams: Callable[[], Sequence[Stream]]) -> None:
-    """Runs until it is cancelled. A stream that has yet to list will find the Secret by itself."""
+    """Takes a snapshot of each Secret that a plane or a server begins to name. Runs until it is cancelled."""
     known = frozenset[Dependency]()
     while True:
         await index.named_changed.wait()

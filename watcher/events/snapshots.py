@@ -37,12 +37,12 @@ class Snapshot(NamedTuple):
         return int.from_bytes(self.facts[:7]) + sum(self.our_marks)
 
     def lost_our_marks(self, before: Snapshot) -> bool:
-        """True if our finalizer or the conditions were removed."""
+        """True if the order has lost our finalizer, or all its conditions, since the snapshot `before`."""
         return any(had and not has for had, has in zip(before.our_marks, self.our_marks, strict=False))
 
 
 def is_routine(type_: str, body: Object, before: Snapshot | None, after: Snapshot | None) -> bool:
-    """True for the creation of an object without status, and for a change that only its controller has made."""
+    """True if the event is the creation of an object without status, or a change by its controller or by us."""
     if before is None:
         return type_ == "ADDED" and changes.without_status(body)
     if after is None or after.orders != before.orders or after.lost_our_marks(before):

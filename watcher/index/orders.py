@@ -34,7 +34,7 @@ Dependency = tuple[Kind, str, str, str]
 
 
 class _Entry(NamedTuple):
-    """An order at its last event."""
+    """What the index keeps of an order, as of its last event."""
 
     plane: Plane
     ready: bool
@@ -43,7 +43,7 @@ class _Entry(NamedTuple):
 
 
 class Index:
-    """The existing orders with their plane, readiness and declared children. Handlers update it before enqueueing."""
+    """Keeps every existing order with its plane, readiness and declared children. The event handlers update it."""
 
     def __init__(self, registry: Registry) -> None:
         self.statistics = OrderStatistics(registry)
@@ -137,7 +137,7 @@ class Index:
         ]
 
     def record_plane(self, plane: Plane, body: Object) -> frozenset[OrderRef]:
-        """Records a new version of a plane, and returns the orders that it changes."""
+        """Records a new version of a plane, and returns the orders for which the edit matters."""
         before = self.planes.pop(plane, None)
         try:
             after = PlaneViews(body, self.registry)
@@ -158,7 +158,7 @@ class Index:
         return self.plane(ref), ref.cluster, ref.namespace
 
     def is_ready(self, ref: OrderRef) -> bool:
-        """True if the order was Ready at its last event. The run of any other order polls by itself."""
+        """True if the order was Ready at its last event."""
         return ref in self._entries and self._entries[ref].ready
 
     def is_unreported(self, ref: OrderRef) -> bool:
@@ -229,7 +229,7 @@ class Index:
         self.record_named(plane, frozenset())
 
     def record_keystone(self, plane: Plane, keystone: Place | None) -> None:
-        """Records the place of a plane's Keystone, or with None the plane's deletion."""
+        """Records cluster and namespace of a plane's Keystone. None removes the record."""
         self._keystones.pop(plane, None)
         if keystone is not None:
             self._keystones[plane] = keystone
@@ -261,7 +261,7 @@ class Index:
 
     @property
     def named(self) -> frozenset[Dependency]:
-        """The objects that a plane or a followed object names. `named_changed` is set when they may have changed."""
+        """All objects that planes or their servers name. The event `named_changed` is set when they may differ."""
         return frozenset[Dependency]().union(*self._references.values(), *self._nested.values())
 
     def is_named(self, reference: Dependency) -> bool:

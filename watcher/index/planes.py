@@ -21,7 +21,7 @@ from workflows.reconcile.order import OrderRef
 
 
 class PlaneViews:
-    """One version of a plane. Raises ValueError if the plane is malformed."""
+    """Computes each order's view of one version of a plane. Raises ValueError if the plane is malformed."""
 
     def __init__(self, body: Object, registry: Registry) -> None:
         whole = ControlPlane.model_validate(body).lean()

@@ -34,7 +34,7 @@ class References:
         self._orders: dict[_End, set[OrderRef]] = {}
 
     def update(self, ref: OrderRef, body: Object | None) -> set[OrderRef]:
-        """Records an order, or with None its deletion. Returns the orders at the other end of what changed."""
+        """Records an order's references, or removes them for None. Returns the linked orders that need a signal."""
         after = frozenset(self._ends_of(ref, body) if body else ())
         before = self._ends.pop(ref, frozenset())
         if before != after:

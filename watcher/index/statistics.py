@@ -90,7 +90,7 @@ class OrderStatistics:
         self._unfinished.discard(ref)
 
     def is_pressing(self, ref: OrderRef) -> bool:
-        """True if the order is being deleted, or its rotation is due."""
+        """True if the order's signal is to go first, because it is being deleted or its rotation is due."""
         if ref in self._states and self._states[ref].deleting:
             return True
         return ref in self._rotations and self._rotations[ref] <= time.time()
@@ -155,7 +155,9 @@ class OrderStatistics:
             since = _epoch_seconds(ready.get("lastTransitionTime"))
             return OrderState(ready=False, deleting=False, reason=reason, since=since)
         # Ready at an earlier generation. The object does not record the time of the edit.
-        since = before.since if before and not before.ready else time.time()
+        since = time.time()
+        if before is not None and not before.ready:
+            since = before.since
         return OrderState(ready=False, deleting=False, reason=NOT_OBSERVED, since=since)
 
     def _reason(self, kind: str, body: Object) -> str:

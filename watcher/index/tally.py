@@ -28,7 +28,7 @@ class Tally:
         self._totals: dict[Owner, Total] = {}
 
     def add(self, owners: Iterable[Owner], change: Total) -> None:
-        """Adds an object, or with negative values removes one."""
+        """Adds one object's values to the totals of its owners. Negative values remove the object."""
         self.edits += 1
         for owner in owners:
             self._totals[owner] = total = _sum(self._totals.get(owner, Total()), change)

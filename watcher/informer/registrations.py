@@ -17,7 +17,7 @@ Engage = Callable[[str, asyncio.Event], Coroutine[Any, Any, None]]
 
 
 class Registrations:
-    """The listener of the stream of registration Secrets."""
+    """Starts, notifies and cancels one task for each Secret that registers a target cluster."""
 
     def __init__(self, engage: Engage) -> None:
         self._engage = engage

@@ -121,7 +121,7 @@ class Stream:
 
     @property
     def affects_readiness(self) -> bool:
-        """True if readiness depends on this stream: a kind on the management cluster, unless it was never served."""
+        """True if /readyz depends on this stream: it is on the management cluster, and its CRD is installed."""
         return not self.cluster.name and self.served is not False
 
     async def run(self) -> None:
@@ -160,7 +160,7 @@ class Stream:
                 await asyncio.sleep(self._next_pause())
 
     async def _list(self) -> None:
-        """Passes the list on page by page, because whole lists of all kinds would exceed the pod's memory."""
+        """Lists the kind, and passes it to the listener page by page, because whole lists would exhaust the memory."""
         version = ""
         begins = True
         ends = False
@@ -212,7 +212,7 @@ class Stream:
         return random.uniform(0, limit)
 
     def _handle_unserved(self, error: NotServed) -> None:
-        """Handles an unserved kind. The listener keeps its state, because the objects may still exist."""
+        """Records that the kind's CRD is missing. The listener keeps its state, as the objects may still exist."""
         self._version = ""
         level = logging.WARNING if self.served else logging.INFO  # many clusters never have an optional kind
         if self.served is None:

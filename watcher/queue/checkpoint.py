@@ -37,7 +37,7 @@ _log = logging.getLogger(__name__)
 
 
 class Checkpoint:
-    """The checkpoint in a namespace of the management cluster. Without a namespace none is kept.
+    """Loads and stores the orders' fingerprints in a Lease of this namespace. An empty namespace turns it off.
 
     release  identifies the product's version, and the settings that change what an order gets
     """
@@ -80,7 +80,7 @@ class Checkpoint:
         return list(dict.fromkeys(chain.from_iterable(zip(latest, unusual, strict=True))))
 
     async def keep(self, undecided: Callable[[], Set[OrderRef]]) -> None:
-        """Stores the fingerprints whenever they have changed, at most once in `SAVE_SECONDS`.
+        """Stores the orders' fingerprints whenever they have changed, at most once in `SAVE_SECONDS`.
 
         undecided  the orders that have yet to be compared with the loaded checkpoint
         """

@@ -32,7 +32,7 @@ _Key = tuple[str, str]
 
 
 class LockoutListener:
-    """The listener of the Leases' stream. `run` sends the signals."""
+    """Receives the events of the lockouts' Leases. `run` signals the workflow of each lockout when it is due."""
 
     def __init__(self, signaller: Signaller, index: Index, queue: WorkQueue) -> None:
         self._signaller = signaller

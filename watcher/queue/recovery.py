@@ -55,7 +55,7 @@ class Recovery:
         self._suspected.set()
 
     async def _enqueue_orphans(self) -> None:
-        """After each first list of orders, signals the open runs whose order was deleted while unwatched."""
+        """Signals each open run whose order is missing in a first list, because it was deleted while unwatched."""
         pause = 0.5
         while True:
             # One query for each kind serves all lists so far, because a cluster can have hundreds of namespaces.

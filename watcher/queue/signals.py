@@ -97,7 +97,7 @@ class TemporalSignaller:
         self._asked_at = time.monotonic()
 
     def use(self, client: Client) -> None:
-        """Switches to another client."""
+        """Switches to a new Temporal client, after the TLS files have been rotated."""
         self._client = client
 
     async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:

@@ -43,7 +43,7 @@ class Start:
         self._listing.add(cluster)
 
     def listed(self, cluster: str, unconverged: Sequence[OrderRef]) -> None:
-        """Receives the unconverged orders of a first list."""
+        """Takes the orders of a first list that are not Ready, and holds them until the other lists are complete."""
         if cluster in self._held:
             self._held[cluster] += unconverged
         else:
@@ -61,7 +61,7 @@ class Start:
         self._listing.discard(cluster)
 
     async def run(self, cluster: str, streams: Sequence[Stream]) -> None:
-        """Returns once all these streams have answered and the orders are enqueued."""
+        """Waits for these streams' first lists, and adds the cluster's orders that need a signal to the backlog."""
         began = time.monotonic()
         is_again = cluster in self._compared  # the loaded checkpoint is outdated by now
         self._compared.add(cluster)
@@ -100,7 +100,8 @@ class Start:
         others = self._listing - {cluster}  # their own starts compare their orders
         ready = [ref for ref in self._orders(cluster) if self._index.is_ready(ref) and ref.cluster not in others]
         changed = self._checkpoint.changed(ready)
-        wanted = changed if self._checkpoint.is_current and not every else ready
+        trusts_checkpoint = self._checkpoint.is_current and not every
+        wanted = changed if trusts_checkpoint else ready
         self._queue.add_to_backlog((), sorted(map(self._index.names.served, wanted), key=lambda ref: ref.workflow_id))
         self._queue.prefer(changed)
         return len(wanted), len(ready)

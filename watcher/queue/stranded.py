@@ -23,7 +23,7 @@ _log = logging.getLogger(__name__)
 
 
 class Stranded:
-    """The runs that are open on another task queue."""
+    """Restarts, on our task queue, the runs that are open on another one."""
 
     def __init__(self, signaller: Signaller, index: Index, queue: WorkQueue) -> None:
         self._signaller = signaller

@@ -129,7 +129,7 @@ class WorkQueue:
 
     @property
     def unsent(self) -> set[OrderRef]:
-        """The orders with a pending signal."""
+        """The orders whose signal Temporal has not accepted yet."""
         return {*self._pending, *self._in_flight}
 
     def in_backlog(self, ref: OrderRef) -> bool:
@@ -299,7 +299,7 @@ class WorkQueue:
                 self._schedule(ref, signal)
 
     def _forget_later(self, ref: OrderRef, signalled_at: float) -> None:
-        """Forgets the time of a signal once its folding interval has ended."""
+        """Schedules the removal of the order's last signal time, which matters only for folding the next signal."""
 
         def forget() -> None:
             if self._signalled_at.get(ref) == signalled_at:

@@ -26,7 +26,7 @@ _log = logging.getLogger("run")
 
 
 async def check_prepared(cluster: Cluster, namespace: str, registry: Registry) -> None:
-    """Raises CannotStart with the commands that create what the chart would have created."""
+    """Raises CannotStart if our namespace or a CRD is missing. The message has the commands that create them."""
     await _wait_for_cluster(cluster, namespace)
     crds = FILES / "deploy" / "crds"
     missing = []
@@ -71,7 +71,7 @@ async def _lacks_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool:
 
 
 class OtherInstallations:
-    """The installations whose Lease is in another namespace than ours. They would serve the same orders."""
+    """Detects installations with their watcher's Lease in another namespace, which serve the same orders."""
 
     def __init__(self, cluster: Cluster, namespace: str) -> None:
         self._cluster = cluster

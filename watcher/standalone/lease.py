@@ -22,7 +22,7 @@ from workflows.reconcile import times
 
 
 class SoleLeader(Leader):
-    """Takes the Lease once, and reports its loss before another process can take it.
+    """Holds the watcher's Lease for `run`. It reports the Lease's loss before another process can take it.
 
     take_over  also take the Lease of an installation with an external Temporal, once it is no longer renewed
     """
@@ -41,7 +41,7 @@ class SoleLeader(Leader):
         return f"the Lease {self._namespace}/{NAME}"
 
     async def acquire(self, waiting: Callable[[str], None]) -> None:
-        """Waits for the Lease, and passes each reason to `waiting`. Raises CannotStart."""
+        """Waits until it holds the Lease, and calls `waiting` with the reason of each wait. Raises CannotStart."""
         while True:
             self._renewed_at = time.monotonic()
             if await self._acquire_or_renew():
@@ -57,7 +57,7 @@ class SoleLeader(Leader):
         self.leading = True
 
     async def keep(self) -> str:
-        """Renews the Lease until it is lost, and returns the cause. Unlike a watcher, it makes no allowance for 429."""
+        """Renews the Lease until it is lost, and returns the cause. Unlike in a watcher, a 429 is a failed renewal."""
         allowed = self._duration * 2 / 3
         with suppress(TimeoutError):
             async with asyncio.timeout(self._renewed_at + allowed - time.monotonic()) as limit:

@@ -50,7 +50,7 @@ _EXPECTED = (CannotStart, BadKubeconfig, ClusterError, temporal.TemporalUnusable
 
 
 def run(settings: RunSettings, options: RunOptions) -> NoReturn:
-    """Runs until it is stopped or a part ends, and exits."""
+    """Runs Temporal, worker and watcher until a stop is requested or one of them ends. Then exits the process."""
     watcher.raise_file_limit()
     telemetry = providers.start(settings, "c5c3-run", programs=("worker", "watcher"))
     if sys.stderr.isatty():
@@ -164,7 +164,7 @@ class _Run:
             self._fail()
 
     async def _release(self) -> None:
-        """Ends the other parts. The worker has stopped, or has never started."""
+        """Stops watcher and Temporal, and releases the Lease. Call it only when the worker is not running."""
         for part in self._parts:
             part.cancel()
         if self._parts:
@@ -175,7 +175,7 @@ class _Run:
             await self._leader.release()
 
     def _start_part(self, part: Coroutine[Any, Any, str]) -> None:
-        """Runs a part in the background. If it returns, with the cause, or fails, the process ends."""
+        """Runs a part in the background, and ends the process when it ends. The part returns the cause as text."""
 
         async def followed(ended: Awaitable[str]) -> None:
             try:

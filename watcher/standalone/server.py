@@ -165,7 +165,7 @@ class TemporalServer:
 
 
 async def shorten_retention(client: Client) -> str:
-    """Sets the retention, for which the server has no option. Returns the namespace's id, new at each start."""
+    """Sets how long Temporal keeps closed runs. Returns the id of its namespace, which is new at each start."""
     request = UpdateNamespaceRequest(namespace=client.namespace)
     request.config.workflow_execution_retention_ttl.FromTimedelta(RETENTION)
     answer = await client.workflow_service.update_namespace(request, retry=True)

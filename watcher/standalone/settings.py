@@ -19,7 +19,7 @@ _OTHER_NAMES = ("TEMPORAL_DEPLOYMENT_NAME", "TEMPORAL_WORKER_BUILD_ID")
 
 
 class RunSettings(WorkerSettings, WatcherSettings):
-    """The settings of both programs."""
+    """The settings of `c5c3-orders run`, which are the worker's and the watcher's together."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ def port(text: str) -> int:
 
 
 def drop_unused() -> list[str]:
-    """Removes the unused settings from the environment, where an invalid one would stop the start. Returns them."""
+    """Deletes the variables that `run` ignores from the environment, so that none is validated. Returns their names."""
     unused = {*(PREFIX + name.upper() for name in UNUSED), *_OTHER_NAMES}
     names = sorted(name for name, value in os.environ.items() if name.upper() in unused and value)
     for name in names:

@@ -30,7 +30,7 @@ class TemporalCredentials:
 
 
 def read(settings: ConnectionSettings) -> TemporalCredentials:
-    """Reads the current credentials. Certificates or an API key imply TLS."""
+    """Reads the API key and the TLS files for Temporal. Either implies TLS. Raises BadCredentials."""
     try:
         api_key = _api_key(settings)
         ca = _authority(settings.temporal_tls_ca)
@@ -126,7 +126,7 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
 
 
 def hint(failed: RPCError | RuntimeError, credentials: TemporalCredentials) -> str:
-    """Suggests a cause when the server drops the connection without a reason, as it also does during startup."""
+    """Returns a hint on TLS if Temporal has dropped the connection without a reason, and "" for any other failure."""
     if "after connection" not in str(failed):
         return ""
     if not credentials.tls:

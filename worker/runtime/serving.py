@@ -15,7 +15,7 @@ Metrics = Callable[[], Awaitable[bytes]]
 
 
 async def serve(bind: tuple[str | None, int], readyz: Handler, metrics: Metrics) -> web.AppRunner:
-    """Serves the three paths until the runner's `cleanup`. Raises OSError when the address cannot be bound."""
+    """Starts serving /healthz, /readyz and /metrics. Raises OSError if the address cannot be bound."""
 
     async def healthz(_: web.Request) -> web.Response:
         return web.Response(text="ok\n")

@@ -73,7 +73,7 @@ async def connect(
     wait: bool = True,
     converter: DataConverter | None = None,
 ) -> Client:
-    """Connects and checks that the namespace exists.
+    """Returns a client for Temporal, after checking that the Temporal namespace exists.
 
     wait       retry an unreachable server indefinitely instead of raising TemporalUnusable
     converter  the converter of the client being replaced; by default built from the settings

@@ -11,7 +11,7 @@ from workflows.api.meta import Condition, Meta, Model
 
 
 class ChildStatus(Model):
-    """`status`, as far as the child's controller has these fields.
+    """The fields of a child's `status` that decisions read. Each controller sets only some of them.
 
     id                       the id of the external resource, once known
     resource                 the external resource as the controller has read it
@@ -30,7 +30,7 @@ class ChildStatus(Model):
     @model_validator(mode="before")
     @classmethod
     def _without_nulls(cls, raw: Any) -> Any:
-        """External Secrets writes null for an unset time."""
+        """Drops null values, which External Secrets writes for an unset time."""
         return {key: value for key, value in raw.items() if value is not None} if isinstance(raw, dict) else raw
 
 

@@ -33,20 +33,20 @@ PLANE_TYPES = frozenset({"identity", "compute", "image", "network", "placement",
 
 
 class ControlPlaneRef(Model):
-    """Names the plane, in every order; `namespace` defaults to the order's own."""
+    """An order's `spec.controlPlaneRef`. `namespace` defaults to the order's own."""
 
     name: str
     namespace: str = ""
 
 
 class ControlPlaneStatus(Model):
-    """`status`, our subset."""
+    """The part of a ControlPlane's status that orders read."""
 
     conditions: tuple[Condition, ...] = ()
 
 
 class ControlPlane(Model):
-    """One identity plane. Its properties apply defaults to absent and to empty values alike.
+    """A parsed ControlPlane object. Its properties apply defaults to absent and to empty values alike.
 
     keystone_id  on a served plane, the id of the role `admin` in the Keystone that was probed. It is not in the object
     """
@@ -87,12 +87,12 @@ class ControlPlane(Model):
 
     @property
     def keystone_cluster(self) -> str:
-        """The registered cluster that Keystone and its database are on; empty is the management cluster."""
+        """The name of the target cluster that runs Keystone and its database, or "" for the management cluster."""
         return self.spec.services.keystone.target_cluster_ref.name
 
     @property
     def database(self) -> Database | None:
-        """Keystone's database. The plane's other services share it unless it is dedicated."""
+        """The settings of Keystone's database, dedicated or shared. None for an external Keystone."""
         if self.external:
             return None
         return self.spec.services.keystone.dedicated_backing_services.database or self.spec.infrastructure.database
@@ -109,7 +109,7 @@ class ControlPlane(Model):
 
     @property
     def published_database_endpoint(self) -> str:
-        """`host:port` by which other clusters reach the shared database; empty if they do not."""
+        """The `host:port` at which other clusters reach the shared database, or "" if it is not published."""
         return self.spec.infrastructure.published_database_endpoint
 
     @property
@@ -118,7 +118,7 @@ class ControlPlane(Model):
 
     @property
     def service_auth_url(self) -> str:
-        """Keystone's URL on the management cluster."""
+        """Keystone's URL for clients on the management cluster."""
         return self.auth_url_from("")
 
     def auth_url_from(self, cluster: str) -> str:
@@ -149,7 +149,7 @@ class ControlPlane(Model):
 
     @property
     def store_ref(self) -> dict[str, str]:
-        """The reference to the External Secrets store for deliveries.
+        """Kind and name of the External Secrets store through which credentials are delivered.
 
         A SecretStore is in the consuming namespace. The plane creates one in each namespace that may register services.
         """
@@ -181,16 +181,16 @@ class ControlPlane(Model):
 
     @property
     def cred_ref(self) -> dict[str, str]:
-        """`cloudCredentialsRef` of probes and imports: the plane's application credential."""
+        """The `cloudCredentialsRef` of K-ORC objects that only read. It names the admin's application credential."""
         secret = self.spec.korc.admin_credential.cloud_credentials_ref.secret_name or "k-orc-clouds-yaml"
         return {"secretName": secret, "cloudName": self.cloud_name}
 
     @property
     def managed_cred_ref(self) -> dict[str, str]:
-        """`cloudCredentialsRef` of every managed child: the password cloud.
+        """The `cloudCredentialsRef` of K-ORC objects that create a resource. It names the admin's password login.
 
-        The application credential is revoked when the plane goes, and a managed child still authenticating
-        through it would leave its resource in Keystone.
+        The application credential is revoked when the plane is deleted. A child that used it could then no longer
+        delete its resource in Keystone.
         """
         return {"secretName": f"{self.metadata.name}-admin-password-cloud", "cloudName": self.cloud_name}
 

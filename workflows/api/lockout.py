@@ -60,7 +60,7 @@ class Access(Model):
 
 
 class Phase(StrEnum):
-    """How far the worker has come with a request."""
+    """How far the worker has come with taking a namespace's access, or with giving it back."""
 
     TAKING = "Taking"
     TAKEN = "Taken"
@@ -71,7 +71,7 @@ class Phase(StrEnum):
 
 
 class Report(Model):
-    """The worker's answer to one request.
+    """The worker's progress on one run of `c5c3-orders revoke`, as it is stored on the lockout's Lease.
 
     requested  the request's time
     entered    when the phase began
@@ -99,7 +99,7 @@ class Report(Model):
 
 
 class Lockout(Model):
-    """The content of one Lease.
+    """The revoked access of one namespace on one cluster, as read from its Lease.
 
     plane_namespace  the namespace of the Lease and the planes
     cluster          the target cluster's name, empty for the management cluster
@@ -148,12 +148,12 @@ class Lockout(Model):
 
     @property
     def cluster_names(self) -> frozenset[str]:
-        """The names that the tenant's children and claims may carry."""
+        """All names of the lockout's cluster. The namespace's children and claims may be labelled with any."""
         return self.other_names | {self.cluster}
 
     @property
     def name(self) -> str:
-        """The Lease's name."""
+        """The name of the Lease that records this lockout."""
         return lease_name(self.plane_namespace, self.namespace, self.cluster)
 
     @property

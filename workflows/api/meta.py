@@ -10,7 +10,7 @@ from pydantic.alias_generators import to_camel
 
 
 class Model(BaseModel):
-    """Base of all models: frozen, camel-cased on the wire, and without input values in validation errors."""
+    """The base of all models: frozen, with camelCase names in JSON, and without input values in its errors."""
 
     model_config = ConfigDict(
         frozen=True, extra="ignore", alias_generator=to_camel, populate_by_name=True, hide_input_in_errors=True
@@ -24,7 +24,7 @@ class NameRef(Model):
 
 
 class Condition(Model):
-    """A metav1.Condition; External Secrets and others leave `observedGeneration` out."""
+    """A condition of a Kubernetes object. Some controllers, such as External Secrets, omit `observedGeneration`."""
 
     type: str
     status: str
@@ -35,7 +35,7 @@ class Condition(Model):
 
 
 class Meta(Model):
-    """`metadata`, our subset."""
+    """The fields of an object's `metadata` that decisions read."""
 
     name: str
     namespace: str = ""

@@ -6,13 +6,13 @@ from workflows.api.meta import Model
 
 
 class Kubernetes(Model):
-    """The mount of a store's Kubernetes login to OpenBao."""
+    """`auth.kubernetes` of a secret store's vault provider. `mountPath` is where OpenBao has that login method."""
 
     mount_path: str = ""
 
 
 class VaultAuth(Model):
-    """The login of a vault store."""
+    """`auth` of a secret store's vault provider: how the store logs in to OpenBao."""
 
     kubernetes: Kubernetes = Kubernetes()
     namespace: str | None = None

@@ -16,13 +16,13 @@ class ClusterRef(Model):
 
 
 class NamespaceRef(Model):
-    """Names a service's own namespace; empty is the plane's."""
+    """Names the namespace in which a service runs. An empty name means the plane's namespace."""
 
     name: str = ""
 
 
 class Gateway(Model):
-    """Keystone's route from outside."""
+    """The host name under which a Gateway exposes Keystone outside its cluster."""
 
     hostname: str = ""
 
@@ -61,7 +61,7 @@ class Database(Model):
 
 
 class Messaging(Model):
-    """The message bus. Without `clusterRef` it is a foreign broker, whose administrator the plane does not know."""
+    """The plane's RabbitMQ. Without `clusterRef` it is an external broker, on which no vhost can be ordered."""
 
     cluster_ref: ClusterRef = ClusterRef()
 
@@ -104,7 +104,7 @@ class KeystoneSpec(Model):
 
 
 class Services(Model):
-    """The plane's services. Of any other than Keystone only the namespace is kept."""
+    """The plane's `spec.services`. Keystone is parsed in full, and of each other service only the namespace."""
 
     model_config = ConfigDict(extra="allow")
 
@@ -126,20 +126,20 @@ class Services(Model):
 
     @property
     def namespaces(self) -> set[str]:
-        """The namespaces that services have to themselves."""
+        """The namespaces that the plane names for its services."""
         others = (spec["namespace"]["name"] for spec in (self.model_extra or {}).values())
         return {self.keystone.namespace.name, *others} - {""}
 
 
 class CloudCredentialsRef(Model):
-    """The plane's admin credential as K-ORC reads it."""
+    """Names the Secret with the admin's `clouds.yaml` for K-ORC, and the entry in that file."""
 
     secret_name: str = ""
     cloud_name: str = ""
 
 
 class AdminCredential(Model):
-    """The plane's own identity in Keystone."""
+    """The admin user with which the plane and K-ORC log in to Keystone."""
 
     cloud_credentials_ref: CloudCredentialsRef = CloudCredentialsRef()
     password_secret_ref: SecretKeyRef = SecretKeyRef()
@@ -149,13 +149,13 @@ class AdminCredential(Model):
 
 
 class ServiceRegistrations(Model):
-    """Further namespaces that may register services. An absent block equals an empty list."""
+    """Lists the namespaces, besides the plane's own, in which KeystoneServices are served."""
 
     allowed_namespaces: tuple[str, ...] = ()
 
 
 class Korc(Model):
-    """`spec.korc`."""
+    """The plane's `spec.korc`: K-ORC's admin login, and who may register services."""
 
     admin_credential: AdminCredential = AdminCredential()
     service_registrations: ServiceRegistrations = ServiceRegistrations()
@@ -178,7 +178,7 @@ class Group(Model):
         return f"group {self.name!r} of domain {self.domain_name!r}"
 
     def with_default(self, domain_name: str) -> Group:
-        """The group in this domain, unless it names one."""
+        """Returns the group with this domain filled in, unless it already names one."""
         return Group(name=self.name, domain_name=self.domain_name or domain_name)
 
 
@@ -193,12 +193,12 @@ class NamespaceAssignment(Model):
 
     @property
     def place(self) -> tuple[str, str]:
-        """Namespace and cluster. The management cluster's name is empty."""
+        """The assigned namespace and its cluster's name, which is "" for the management cluster."""
         return self.namespace, self.target_cluster_ref.name
 
 
 class ControlPlaneSpec(Model):
-    """`spec`, our subset."""
+    """The part of a ControlPlane's spec that orders read."""
 
     region: str = "RegionOne"
     infrastructure: Infrastructure = Infrastructure()

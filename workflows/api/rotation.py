@@ -45,7 +45,9 @@ class Schedule(Model):
 
     def after(self, last: datetime | None) -> datetime | None:
         """Returns when the rotation after the one at `last` is due, or None without a schedule or a last one."""
-        return last + self.interval if last and self.interval else None
+        if last is None or not self.interval:
+            return None
+        return last + self.interval
 
 
 class CredentialStatus(Model):

@@ -15,7 +15,7 @@ from workflows.api.child import Child
 
 @dataclass(frozen=True, eq=False)
 class Inspector:
-    """The activity that asks one external system. Several kinds may share it.
+    """Declares the activity that inspects one external system, such as Keystone. Several kinds may share it.
 
     activity     the activity type
     summary      its name in the Temporal UI and in the message of a failure

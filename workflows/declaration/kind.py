@@ -108,7 +108,7 @@ class OrderKind:
 
     @property
     def name(self) -> str:
-        """The kind, which is also the type of its workflow."""
+        """The kind's name, such as `KeystoneUser`. It is also the type of its workflow."""
         return self.resource.kind
 
     @property
@@ -210,7 +210,7 @@ class Registry:
 
     @property
     def resources(self) -> dict[str, Kind]:
-        """The resources of the served kinds, by name."""
+        """The Kubernetes kinds of the served orders, by name."""
         return {kind.name: kind.resource for kind in self}
 
     @property

@@ -35,7 +35,7 @@ class Server:
 
 @dataclass(frozen=True, kw_only=True)
 class PlaneUse:
-    """A kind's use of the plane that its orders name in `spec.controlPlaneRef`.
+    """Declares which parts of its ControlPlane a kind depends on, and which gates the plane has to pass.
 
     consent      the first gate. An order without consent is frozen
     gates        the gates after it, in order

@@ -18,7 +18,7 @@ from workflows.reconcile.verdict import Outcome, Verdict
 
 @dataclass(frozen=True)
 class ConditionType:
-    """A condition of the order's status. `Ready` is True when all of them are.
+    """Declares one condition of an order's status. `Ready` is True when all of a kind's conditions are.
 
     metric      the label `sub_reconciler` of the steps that report on it
     error       its reason when a step fails
@@ -91,7 +91,7 @@ class Removal:
 
 @dataclass(frozen=True, eq=False)
 class Cutoff:
-    """How a lockout ends one kind of an order's access, and gives it back.
+    """Declares how `c5c3-orders revoke` ends one sort of access that an order gives, such as its user's login.
 
     purpose  for the command's preview
     child    the kind of the children by which the lockout finds the order
@@ -132,7 +132,7 @@ def read_next_rotation(generation_field: str, date_field: str, spec: Spec, statu
 
 @dataclass(frozen=True, eq=False)
 class Rotation:
-    """The update `rotate` of a kind.
+    """Declares how a kind's credential is replaced on request, by the update `rotate` or by an annotation.
 
     activity  the activity type that requests the next credential
     upcoming  for the metric of overdue rotations, given spec and status

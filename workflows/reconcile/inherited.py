@@ -28,7 +28,7 @@ _MOST_BYTES = 16 * 1024
 
 
 class Inherited(Model):
-    """The inheritable part of an order's metadata."""
+    """The labels and annotations that an order passes on to its Secrets."""
 
     labels: dict[str, str] = Field(default_factory=dict)
     annotations: dict[str, str] = Field(default_factory=dict)

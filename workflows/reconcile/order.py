@@ -13,7 +13,7 @@ from workflows.api.meta import Model
 
 
 class OrderRef(Model):
-    """One order.
+    """Identifies an order by kind, cluster, namespace and name.
 
     cluster  the registered target cluster's name, empty for the management cluster
     made_on  the name that the cluster had when the order's children were made; empty if it has the same now
@@ -27,7 +27,7 @@ class OrderRef(Model):
 
     @property
     def labelled_cluster(self) -> str:
-        """The cluster's name that the order's children carry."""
+        """The cluster name in the labels of the order's children. It differs from `cluster` after a rename."""
         return self.made_on or self.cluster
 
     def under(self, cluster: str) -> OrderRef:
@@ -36,12 +36,12 @@ class OrderRef(Model):
 
     @property
     def workflow_id(self) -> str:
-        """`KeystoneProject:team-a/reporting`, on a target cluster `KeystoneProject:team-a/reporting@edge-1`."""
+        """The id of the order's workflow, such as `KeystoneProject:team-a/reporting`, or `...@edge-1`."""
         return f"{self.kind}:{self.key}" + (f"@{self.cluster}" if self.cluster else "")
 
     @property
     def key(self) -> str:
-        """`namespace/name`."""
+        """The order as `namespace/name`."""
         return f"{self.namespace}/{self.name}"
 
     @property

@@ -36,7 +36,9 @@ _LONGEST_REPEAT = 2 * 3600.0
 
 def first_interval(requested: float, *, watched: bool) -> float:
     """Returns the seconds until a wait's first poll. `watched` is True if only an event can end the wait."""
-    return max(requested, POLL_SECONDS) if watched or requested >= FROZEN_SECONDS else requested
+    if watched or requested >= FROZEN_SECONDS:
+        return max(requested, POLL_SECONDS)  # an event will end the wait, so the poll is only a safety net
+    return requested
 
 
 def interval(first: float, waited: float) -> float:
@@ -54,7 +56,7 @@ def pause(failures: int, lasted: float, *, probed: bool) -> float:
     """
     seconds = doubled(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
     if seconds < STEADY_PAUSE:
-        return seconds
+        return seconds  # the first failures are retried quickly, whatever their cause
     return LONGEST_PAUSE if probed else error_interval(lasted)
 
 

@@ -186,7 +186,7 @@ class Remains(Model):
 
 
 class StatusPatch(Model):
-    """A JSON merge patch of `status`, bound to the resource version on which it was decided."""
+    """The input of `report`: a JSON merge patch of the order's status, valid only at this resource version."""
 
     ref: OrderRef
     uid: str

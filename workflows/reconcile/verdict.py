@@ -36,7 +36,7 @@ UNREADY_REFRESH_SECONDS = 12 * 3600.0
 
 
 class Verdict(Model):
-    """The result for one condition.
+    """The content of one condition of an order's status, and when to check it again.
 
     type           the condition type
     requeue_after  seconds until the next poll at the earliest; None waits for a signal
@@ -54,7 +54,7 @@ class Verdict(Model):
 
     @property
     def again(self) -> float | None:
-        """`requeue_after` under the name that histories and clients of `describe` use."""
+        """An alias of `requeue_after`. Stored histories and clients of the query `describe` use this name."""
         return self.requeue_after
 
 

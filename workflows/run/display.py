@@ -126,9 +126,9 @@ def result_label(result: Result, *, moved: bool, ended_early: bool) -> str:
     return "ready" if result.ready else "waiting"
 
 
-def record_duration(kind: OrderKind, begun: datetime, result: str) -> None:
+def record_duration(kind: OrderKind, started_at: datetime, result: str) -> None:
     """Records a reconciliation's duration as a metric, including the waits for a worker. A replay records nothing."""
     histogram = workflow.metric_meter().create_histogram_timedelta(
         "c5c3_pass_duration", "Duration of one reconciliation of an order", "s"
     )
-    histogram.record(workflow.now() - begun, {"kind": kind.name, "result": result})
+    histogram.record(workflow.now() - started_at, {"kind": kind.name, "result": result})

@@ -28,7 +28,7 @@ class OrderChanged(Exception):
 
 
 class Finished(Exception):
-    """Nothing is left to do for this order."""
+    """Ends the run, because its order is gone or has lost our finalizer."""
 
 
 def failure_of(error: ActivityError, summary: str) -> StepFailed | OrderChanged:

@@ -12,13 +12,12 @@ from datetime import datetime
 from typing import ClassVar, NoReturn, TypeVar
 
 from temporalio import workflow
-from temporalio.common import Priority, RetryPolicy
+from temporalio.common import RetryPolicy
 from temporalio.exceptions import ActivityError
 
 with workflow.unsafe.imports_passed_through():
     from workflows.declaration.kind import OrderKind
     from workflows.reconcile import conditions, pace, payloads
-    from workflows.reconcile.naming import fairness_key
     from workflows.reconcile.order import OrderRef
     from workflows.reconcile.times import rfc3339
     from workflows.reconcile.verdict import Outcome, Verdict
@@ -31,7 +30,6 @@ with workflow.unsafe.imports_passed_through():
 # A run continues as new after this many events, or signals.
 LONG_HISTORY = 500
 MANY_SIGNALS = 200
-_FORMER_READY_HISTORY = 100  # see `patches.READY_KEEPS_ITS_STEPS`
 
 Answer = TypeVar("Answer")
 
@@ -61,7 +59,7 @@ class Run:
         self._backoff = before.backoff()
         self._attempt = Attempt()
         self._wait = NextWait()
-        self._patches: set[str] = set()
+        self.patches = patches.Patches(lambda: self.requests.begun_count)
 
     # -- handlers -----------------------------------------------------------------------------------------------
 
@@ -111,60 +109,61 @@ class Run:
         timer = waiting.Timer(self.requests)
         woken = Woken.EVENT
         while True:
-            begun = self._begin()
+            started_at = self._begin()
             try:
                 pause = await self._try_reconcile()
             except Finished:
-                if await self._finish(begun):
+                if await self._finish(started_at):
                     return
-                continue
-            self._end(begun, pause, woken)
+                continue  # a signal has arrived meanwhile, perhaps for a new order of this name
+            self._end(started_at, pause, woken)
             if self._should_continue_as_new():
                 await self.hand_over(workflow.info().workflow_type)
             timer.set(self.result.due_at)
             woken = await self._await_next()
 
     def _begin(self) -> datetime:
+        """Resets the state of one reconciliation, and returns its start time."""
         now = workflow.now()
-        # A signal may mean that the outage is over, and one transient error must not cause another long pause.
+        # After minutes of failures, activities get one attempt only. A signal brings the retries back, because it may
+        # mean that the outage is over, and one transient error must not cause another long pause.
         self._attempt = Attempt(tries_once=self._backoff.is_lasting(now) and not self.requests.pending)
         self.requests.begin()
-        # The marker is set well before the former limit. After a rollback, the earlier release would meet it in the
-        # task in which it continues as new, where it could not fail the run and restart it.
-        if workflow.info().get_current_history_length() > _FORMER_READY_HISTORY // 2:
-            self.patched(patches.READY_KEEPS_ITS_STEPS)
-        self.result = replace(self.result, note="", left=(), due_at=None, retried=False, steps=())
+        self.patches.lift_former_limit()
+        self.result = replace(self.result, note="", left=(), due_at=None, retried=False, step_verdicts=())
         return now
 
     async def _try_reconcile(self) -> float | None:
-        """Reconciles once. Returns the pause in seconds if the order changed meanwhile or a step failed."""
+        """Reconciles once. Returns a pause in seconds if the reconciliation has to be repeated, else None."""
         try:
             await self.reconcile()
         except OrderChanged:
-            self._backoff = replace(self._backoff, moves=self._backoff.moves + 1)
-            return self._backoff.pause_after_move
-        except StepFailed as failure:
-            self._backoff = replace(self._backoff, moves=0)
+            self._backoff = replace(self._backoff, interruptions=self._backoff.interruptions + 1)
+            return self._backoff.pause_after_interruption
+        except StepFailed as failure:  # an error that belongs to no condition, such as an unreadable order
+            self._backoff = replace(self._backoff, interruptions=0)
             self._update_grace()
             if self._attempt.in_grace:
-                self.result = replace(self.result, note=str(failure))
+                self.result = replace(self.result, note=str(failure))  # only the Temporal UI shows it
                 return pace.GRACE_PAUSE
             pause = self._count_failure()
             await self._report_failure(failure)
             return pause
-        self._backoff = replace(self._backoff, moves=0)
+        self._backoff = replace(self._backoff, interruptions=0)
         if self._attempt.in_grace:
-            return pace.GRACE_PAUSE
+            return pace.GRACE_PAUSE  # a step has failed, and `report` has withheld its verdict
         if not self.result.failed:
             self._backoff = self._backoff.after_success()
         return None
 
-    def _end(self, begun: datetime, pause: float | None, woken: Woken) -> None:
-        """Records the reconciliation, and plans the wait."""
-        if not self._backoff.moves:  # an interrupted reconciliation has no result, so updates keep waiting
-            self.requests.ended = self.requests.begun
-        label = display.result_label(self.result, moved=bool(self._backoff.moves), ended_early=pause is not None)
-        display.record_duration(self.kind, begun, label)
+    def _end(self, started_at: datetime, pause: float | None, woken: Woken) -> None:
+        """Counts the reconciliation as ended, measures it, and plans the wait."""
+        if not self._backoff.interruptions:  # an interrupted reconciliation has no result, so updates keep waiting
+            self.requests.ended_count = self.requests.begun_count
+        label = display.result_label(
+            self.result, moved=bool(self._backoff.interruptions), ended_early=pause is not None
+        )
+        display.record_duration(self.kind, started_at, label)
         self._wait, self._backoff = next_wait(
             self.result,
             self._backoff,
@@ -176,22 +175,23 @@ class Run:
         )
         self._show()
 
-    async def _finish(self, begun: datetime) -> bool:
+    async def _finish(self, started_at: datetime) -> bool:
         """Prepares the end of the run. Returns False if a request has arrived, so that the run must go on."""
         if self.requests.pending:
             return False
         self.result = replace(self.result, note="Nothing is left to do for this order.")
-        display.record_duration(self.kind, begun, "over")
+        display.record_duration(self.kind, started_at, "over")
         await self.requests.close()
-        if self.requests.pending:
+        if self.requests.pending:  # it has arrived while the last updates were answered
             self.requests.closing = False
             return False
         return True
 
     async def _await_next(self) -> Woken:
+        """Waits until the next reconciliation is due, and returns what has ended the wait."""
         if self.requests.pending:
             return Woken.EVENT
-        if self._wait.every is None:
+        if self._wait.every is None:  # nothing needs polling, so the wait adds nothing to the history
             await workflow.wait_condition(lambda: self.requests.pending)
             return Woken.EVENT
         wait = payloads.Wait(
@@ -199,32 +199,30 @@ class Run:
             tearing_down=self.tearing_down,
             generation=self.order.generation,
             paused=self.order.paused,
-            verdicts=self.result.steps or self.result.verdicts,
-            inspected=bool(self.result.steps),
+            # The poll runs no inspection, so it compares the verdicts that the steps had before one.
+            verdicts=self.result.step_verdicts or self.result.verdicts,
+            inspected=bool(self.result.step_verdicts),
             left=self.result.left,
             every=self._wait.every,
             refresh=self._wait.refresh,
             is_backoff=self._wait.is_backoff,
             summary=display.waiting_for(self.result),
         )
-        return await waiting.poll(wait, self._priority(), self.requests)
+        priority = waiting.priority(self.kind, payloads.POLL.name, self.order.plane_key, self.ref)
+        return await waiting.poll(wait, priority, self.requests)
 
     def _should_continue_as_new(self) -> bool:
         length = workflow.info().get_current_history_length()
-        if self.requests.awaited > self.requests.ended and length < 2 * LONG_HISTORY:
-            return False  # an accepted update still waits for its reconciliation
+        if self.requests.awaited_number > self.requests.ended_count and length < 2 * LONG_HISTORY:
+            return False  # an update still waits for its reconciliation, and would not outlive this run
+        is_ready = self.result.ready and not self._backoff.interruptions
+        if is_ready and self.patches.exceeds_former_limit():
+            return True  # only in the replay of an earlier release's run
         return (
             length > LONG_HISTORY
-            or self.requests.received > MANY_SIGNALS
+            or self.requests.received_count > MANY_SIGNALS
             or workflow.info().is_continue_as_new_suggested()
-            or self._is_at_former_limit(length)
         )
-
-    def _is_at_former_limit(self, length: int) -> bool:
-        """True where an earlier release continued a Ready order as new, so that a replay of its run does too."""
-        if patches.READY_KEEPS_ITS_STEPS in self._patches:
-            return False
-        return self.result.ready and not self._backoff.moves and length > _FORMER_READY_HISTORY
 
     # -- for the phases -----------------------------------------------------------------------------------------
 
@@ -232,7 +230,7 @@ class Run:
         self, activity: payloads.Activity[Answer], argument: object, summary: str, retry: RetryPolicy | None = None
     ) -> Answer:
         """Runs one activity. Raises `OrderChanged`, or `StepFailed` with the summary in its text."""
-        begun = workflow.now()
+        started_at = workflow.now()
         if retry is None:
             retry = payloads.ONCE if self._attempt.tries_once else payloads.RETRY
         try:
@@ -243,27 +241,28 @@ class Run:
                 start_to_close_timeout=payloads.START_TO_CLOSE,
                 retry_policy=retry,
                 summary=display.label(self.kind, activity.name, self.result),
-                priority=self._priority(finishes=self._finishes(activity.name)),
+                priority=waiting.priority(self.kind, activity.name, self.order.plane_key, self.ref),
             )
         except ActivityError as error:
-            self._attempt.failed_after = workflow.now() - begun
+            self._attempt.failed_step_duration = workflow.now() - started_at
             self.late_writes.after_failure(error)
             raise failure_of(error, summary) from None
         return result
 
     def observe(self, admitted: payloads.Admitted) -> None:
-        """Records the order as it was read. An edit or a deletion ends a long back-off."""
+        """Keeps the order that `admit` or `examine` has read. An edit or a resync ends a long back-off."""
         before = self.order
         self.order = admitted.order
         self.ref = self.ref.under(admitted.made_on or self.ref.cluster)
-        if before.uid and (before.uid, before.generation) != (self.order.uid, self.order.generation):
-            self._backoff = replace(self._backoff, stuck_since=None)
-        if self.requests.take_annotation(self.order):
+        is_edited = (before.uid, before.generation) != (self.order.uid, self.order.generation)
+        if before.uid and is_edited:  # the run's first read has nothing to compare with
+            self._backoff = replace(self._backoff, stuck_since=None)  # the edit may have removed the cause
+        if self.requests.take_annotation(self.order):  # it has the effect of the signal `resync`
             self._backoff = self._backoff.reset()
             self.on_annotation()
 
     def on_annotation(self) -> None:
-        """Handles a new value of the annotation that requests a resync."""
+        """Handles a new value of the annotation `c5c3.io/resync-requested-at`."""
         self.requests.request_inspection()
 
     async def report(self, outcome: Outcome, note: str = "") -> None:
@@ -304,8 +303,9 @@ class Run:
     def failure_verdict(self, type_: str, reason: str, failure: StepFailed) -> Outcome:
         """Counts a failed step, and returns its False verdict, which requests a retry after a growing pause."""
         if failure.type == payloads.TRANSPORT_RETRY_FAILED:
-            reason = failure.type
+            reason = failure.type  # a missing right has its own reason, whichever step lacks it
         text = f"{failure} (tried again after a pause)"
+        # The watcher probes OpenBao and signals the order when it is back, so that pause can be long.
         pause = self._count_failure(probed=reason == payloads.OPENBAO)
         verdict = Verdict(type=type_, status=False, reason=reason, message=text, requeue_after=pause, trouble=True)
         return Outcome(verdicts=(verdict,), fields=dict(failure.known))
@@ -325,45 +325,32 @@ class Run:
         )
         workflow.continue_as_new(args=[run_state], workflow=workflow_type)
 
-    def patched(self, name: str) -> bool:
-        """True if the run has this change of `patches`. Once it has, no further marker is written."""
-        if name in self._patches or patches.patched(name, self.requests.begun):
-            self._patches.add(name)
-        return name in self._patches
-
-    # -- inner parts --------------------------------------------------------------------------------------------
-
-    def _priority(self, *, finishes: bool = False) -> Priority:
-        """Returns the priority by which workers alternate between tenants, and finish begun reconciliations first."""
-        key = fairness_key(self.order.plane_key, self.ref)
-        return Priority(priority_key=payloads.FINISHING if finishes else None, fairness_key=key)
+    # -- helpers ------------------------------------------------------------------------------------------------
 
     def _first_cause(self, types: tuple[str, ...], verdicts: tuple[Verdict, ...]) -> str:
         """Returns the message of `Ready` that quotes the first False condition, or "" for the general message."""
         cause = conditions.first_cause(self.order.status, types, verdicts)
-        if cause and self.patched(patches.READY_HAS_THE_CAUSE):
+        if cause and self.patches.take(patches.READY_HAS_THE_CAUSE):
             return cause
         return ""
 
-    def _finishes(self, activity: str) -> bool:
-        """True for an activity that comes after a first step, or that ends the reconciliation."""
-        if activity in (payloads.REPORT.name, payloads.RELEASE.name):
-            return True
-        return any(step.name == activity and step.after for step in self.kind.steps)
-
     def _reports_pause(self) -> bool:
-        return bool(self.order.paused) and self.patched(patches.REASON_PAUSED)
+        return bool(self.order.paused) and self.patches.take(patches.REASON_PAUSED)
 
     def _update_grace(self) -> None:
-        """After a failed step, sets `in_grace` if the order is usable and another attempt fits its grace period."""
-        if not self.usable or not self.patched(patches.READY_WHILE_RETRIED):
-            return
+        """Decides whether a failed step is retried before the status reports it, and sets `in_grace` if so."""
+        if not self.usable:
+            return  # the grace period only protects a Ready order from a brief outage
+        if not self.patches.take(patches.READY_WHILE_RETRIED):
+            return  # the replayed run reported every failure at once
         now = workflow.now()
-        duration = self._attempt.failed_after
+        duration = self._attempt.failed_step_duration
+        # The period counts from the start of the failed step, and the next attempt is expected to take as long.
         self._backoff = self._backoff.with_grace(now - duration, self.result.verdicts)
         self._attempt.in_grace = self._backoff.allows_retry(now, duration)
         if self._attempt.in_grace:
-            self._backoff = replace(self._backoff, failures=0)  # only a reported failure lengthens the pauses
+            # Unreported failures do not count, so that the first reported one is followed by the shortest pause.
+            self._backoff = replace(self._backoff, failures=0)
 
     def _count_failure(self, *, probed: bool = False) -> float:
         """Records a failed step, and returns the pause that follows the reconciliation."""
@@ -372,11 +359,12 @@ class Run:
         return self._backoff.pause(workflow.now(), probed=probed)
 
     async def _report_failure(self, failure: StepFailed) -> None:
-        """Reports a failure that belongs to no sub-condition on `Ready`, if the order can be written."""
+        """Writes an error that belongs to no sub-condition, such as an unreadable plane, to `Ready`."""
         since = rfc3339(self._backoff.failing_since or workflow.now())
         self.result = replace(self.result, note=f"{failure} (since {since}; tried again after a pause)")
         if not self.order.uid:
-            return
+            return  # the order could not be read yet, so its status cannot be written
+        # `report` clears the result's verdicts. `describe` is to show the last ones, unless a deletion replaces them.
         verdicts = () if self.replacement_verdicts() else self.result.verdicts
         try:
             # Earlier verdicts are omitted, because the order may have changed or been replaced since.
@@ -387,8 +375,9 @@ class Run:
             self.result = replace(self.result, verdicts=verdicts)
 
     def _show(self) -> None:
+        """Updates the run's search attributes and details for the Temporal UI."""
         in_grace = self._attempt.in_grace
-        if self.result.ready or in_grace:
+        if self.result.ready or in_grace:  # during the grace period the status reads Ready too
             reason = conditions.ALL_READY
         elif self._reports_pause():
             reason = conditions.PAUSED

@@ -9,11 +9,13 @@ The price is that `workflow.deprecate_patch` cannot be used as Temporal document
 marker is not known in advance. Both branches of a patch stay for as long as stored histories of the release before it
 have to replay.
 
-A call of `patched` may add a marker to the history. Ask last in a condition, so that an order which the change does
+Asking for a patch may add a marker to the history. Ask last in a condition, so that an order which the change does
 not concern gets no marker. Never change an id, or the place where it is asked.
 """
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 from temporalio import workflow
 
@@ -38,6 +40,39 @@ DELETION_REPLACES_CAUSES = "deletion-replaces-causes"
 
 RETRIED_TEARDOWN_WAITS = "a-reborn-teardown-waits"
 """A teardown that follows a failed run waits for that run's steps. This id is asked once, so it has no number."""
+
+_FORMER_READY_HISTORY = 100
+"""The number of events after which a Ready order continued as new, before `READY_KEEPS_ITS_STEPS`."""
+
+
+class Patches:
+    """The patches that one run has taken up. `reconciliation` returns the number of its current reconciliation."""
+
+    def __init__(self, reconciliation: Callable[[], int]) -> None:
+        self._reconciliation = reconciliation
+        self._taken: set[str] = set()
+
+    def take(self, name: str) -> bool:
+        """Takes up the patch unless an older history is being replayed. Returns True if the run has it now.
+
+        The first call that returns True writes a marker into the history. Later calls write nothing.
+        """
+        if name not in self._taken and patched(name, self._reconciliation()):
+            self._taken.add(name)
+        return name in self._taken
+
+    def lift_former_limit(self) -> None:
+        """Takes up `READY_KEEPS_ITS_STEPS` once the history has reached half of the former limit."""
+        # The marker must not come at the limit itself. After a rollback, the earlier release would then meet it in the
+        # task in which it continues as new, and Temporal would refuse that task forever instead of failing the run.
+        if workflow.info().get_current_history_length() > _FORMER_READY_HISTORY // 2:
+            self.take(READY_KEEPS_ITS_STEPS)
+
+    def exceeds_former_limit(self) -> bool:
+        """True if an earlier release wrote this history, and continued a Ready order as new at this length."""
+        if READY_KEEPS_ITS_STEPS in self._taken:
+            return False
+        return workflow.info().get_current_history_length() > _FORMER_READY_HISTORY
 
 
 def patched(name: str, reconciliation: int) -> bool:

@@ -57,7 +57,7 @@ class Serving(Run):
     def _resync_needs_steps(self, checked: Outcome) -> bool:
         """True at a resync of a Ready order that still waits for something, because its steps may end that wait."""
         is_waiting = any(verdict.requeue_after for verdict in checked.verdicts)
-        return is_waiting and self.requests.is_manual and self.patched(patches.RESYNC_RUNS_THE_STEPS)
+        return is_waiting and self.requests.is_manual and self.patches.take(patches.RESYNC_RUNS_THE_STEPS)
 
     async def _inspect(self, admitted: payloads.Admitted, outcome: Outcome) -> Outcome:
         """Runs the kind's inspection if one is needed, and returns the outcome with the inspection's verdicts."""
@@ -69,9 +69,10 @@ class Serving(Run):
             self.requests.set_question(question.dropped().model_copy(update={"refused": False}))
             return outcome
         if self.usable and any(verdict.trouble for verdict in outcome.verdicts):
+            # A failed step is retried within the grace period, which must not be spent on the inspection.
             self.requests.answer_pending = False  # the question stays for the next attempt
             return outcome
-        if not question.needs_inspection(outcome) or not self.patched(patches.RESYNC_INSPECTS):
+        if not question.needs_inspection(outcome) or not self.patches.take(patches.RESYNC_INSPECTS):
             self.requests.set_question(question.dropped())
             return outcome
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane).with_status(outcome.fields)
@@ -82,7 +83,7 @@ class Serving(Run):
             self._retry,
         )
         self.requests.set_question(inspected.question)
-        self.result = replace(self.result, steps=outcome.verdicts)
+        self.result = replace(self.result, step_verdicts=outcome.verdicts)
         return outcome.model_copy(update={"verdicts": inspected.verdicts})
 
     async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
@@ -108,12 +109,12 @@ class Serving(Run):
 
         if admitted.state is payloads.State.GONE:
             if self.orphaned is None or admitted.unknown:
-                raise Finished
+                raise Finished  # no children are left behind, or they are not ours to remove
             # The API server deletes an order at once if it had no finalizer when the request arrived.
             await self.hand_over(teardown)
 
         self.orphaned = None
-        if admitted.begun:
+        if admitted.begun:  # the finalizer is new, and a deletion that is already under way would ignore it
             self.orphaned = payloads.StepInput(ref=self.ref, order=order, plane=admitted.plane, gone=True)
 
         if admitted.state is payloads.State.DELETING:
@@ -151,11 +152,12 @@ class Teardown(Run):
         if examined.state is payloads.State.PRESENT:
             await self.hand_over(self.kind.name)  # a new order has the name
         if examined.state is payloads.State.GONE and self.orphaned is not None and not examined.unknown:
+            # The order vanished without its finalizer, so its children are removed by the input that the run has kept.
             await self._remove_orphans(self.orphaned)
             return
         self.orphaned = None
         if examined.state is payloads.State.GONE or not self.order.finalized:
-            raise Finished
+            raise Finished  # nothing holds the order any more
         if examined.trouble:
             raise StepFailed(examined.trouble)
         if self.order.paused:
@@ -169,7 +171,7 @@ class Teardown(Run):
         stored = self.order.status.get("conditions") or ()
         unmet = {condition.get("type") for condition in stored if condition.get("status") == "False"}
         types = [type_ for type_ in self.kind.condition_types if type_ in unmet]
-        if not types or self.order.paused or not self.patched(patches.DELETION_REPLACES_CAUSES):
+        if not types or self.order.paused or not self.patches.take(patches.DELETION_REPLACES_CAUSES):
             return ()
         return tuple(not_ready(type_, DELETING, "The order is being deleted.") for type_ in types)
 

@@ -17,11 +17,11 @@ class Requests:
     """Counts the requests and the reconciliations of one run. Reconciliations are numbered from 1.
 
     pending         a request has arrived since the current reconciliation began
-    manual          the number of the latest reconciliation that a person has requested
-    received        the number of requests
-    begun           the number of the latest reconciliation
-    ended           the number of the latest reconciliation that has a result
-    awaited         the number of the reconciliation that an update waits for
+    received_count  how many requests have arrived
+    begun_count     how many reconciliations have begun, which is the number of the current one
+    ended_count     the number of the latest reconciliation that has a result
+    manual_number   the number of the latest reconciliation that a person has requested
+    awaited_number  the number of the reconciliation that an update waits for
     closing         the run is about to end or to continue as new
     resynced        the last value of the annotation `RESYNC_REQUESTED` that was handled
     resync_arrived  a resync has arrived since the current reconciliation began
@@ -30,11 +30,11 @@ class Requests:
     """
 
     pending: bool = False
-    manual: int = 0
-    received: int = 0
-    begun: int = 0
-    ended: int = 0
-    awaited: int = 0
+    manual_number: int = 0
+    received_count: int = 0
+    begun_count: int = 0
+    ended_count: int = 0
+    awaited_number: int = 0
     closing: bool = False
     resynced: str = ""
     resync_arrived: bool = False
@@ -43,15 +43,15 @@ class Requests:
 
     def add(self) -> None:
         self.pending = True
-        self.received += 1
+        self.received_count += 1
 
     def add_manual(self) -> None:
-        self.manual = self.begun + 1
+        self.manual_number = self.begun_count + 1
         self.add()
 
     def begin(self) -> None:
         self.pending = False
-        self.begun += 1
+        self.begun_count += 1
         self._take_resyncs()
 
     def _take_resyncs(self) -> None:
@@ -69,7 +69,8 @@ class Requests:
     @property
     def is_manual(self) -> bool:
         """True if a person has requested the current reconciliation."""
-        return self.ended < self.manual <= self.begun
+        # The request also covers the repetitions of a reconciliation that an edit has interrupted.
+        return self.ended_count < self.manual_number <= self.begun_count
 
     def take_annotation(self, order: OrderSeen) -> bool:
         """Handles a new value of the resync annotation, and returns True if there is one.
@@ -80,7 +81,7 @@ class Requests:
         if not self._is_unhandled(order) or order.resync == self.resynced:
             return False
         self.resynced = order.resync
-        self.manual = max(self.manual, self.begun)
+        self.manual_number = max(self.manual_number, self.begun_count)
         return True
 
     def status_fields(self, order: OrderSeen) -> dict[str, str]:
@@ -94,24 +95,24 @@ class Requests:
         if order.resync in ("", order.status.get(LAST_RESYNC)):
             return False
         # During an upgrade, an earlier release may have run this workflow with the result of a newer `admit`.
-        return bool(self.resynced) or patches.patched(patches.RESYNC_ANNOTATION, self.begun)
+        return bool(self.resynced) or patches.patched(patches.RESYNC_ANNOTATION, self.begun_count)
 
     def reserve_next(self) -> int:
         """Defers continue-as-new until the next reconciliation has ended, and returns that reconciliation's number."""
-        self.awaited = self.begun + 1
-        return self.awaited
+        self.awaited_number = self.begun_count + 1
+        return self.awaited_number
 
     async def until_ended(self, number: int) -> None:
-        """Waits until this reconciliation, or the run, has ended."""
-        await workflow.wait_condition(lambda: self.ended >= number or self.closing)
+        """Waits until the reconciliation with this number has ended, or the run is closing."""
+        await workflow.wait_condition(lambda: self.ended_count >= number or self.closing)
 
     async def until_answered(self) -> None:
         """Waits for the answer of an inspection that has begun. It does not wait for one that has yet to begin."""
         while self.answer_pending and self.question.id and not self.closing:
-            await self.until_ended(self.ended + 1)
+            await self.until_ended(self.ended_count + 1)
 
     async def close(self) -> None:
-        """Answers every accepted update, because an update does not outlive its run."""
+        """Marks the run as closing, and waits until every update has returned, because updates end with their run."""
         self.closing = True
         await workflow.wait_condition(workflow.all_handlers_finished)
         self._take_resyncs()  # the next run gets the question

@@ -61,7 +61,7 @@ class Rotating(Serving):
         # Each request skips a failed generation, so an annotation counts once. Only a resync repeats it.
         if self._is_request_recorded and not self.requests.is_manual:
             return False
-        return self.patched(patches.ROTATE_ANNOTATION)
+        return self.patches.take(patches.ROTATE_ANNOTATION)
 
     async def _outcome_with_request(self, admitted: payloads.Admitted) -> Outcome:
         """Records the requested rotation, and then runs the steps."""
@@ -78,7 +78,7 @@ class Rotating(Serving):
         return await super().outcome(unchecked)
 
     async def _request(self, generation: int) -> None:
-        """Requests the credential after this generation."""
+        """Runs the activity that records a request for the credential after this generation."""
         assert self.kind.rotation is not None, "only a kind with a rotation extends this class"
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=self._plane)
         await self.step(
@@ -97,7 +97,7 @@ class Rotating(Serving):
         # The credential is unknown until the run's first reconciliation has ended.
         await self.requests.until_ended(1)
         self._check_may_rotate()
-        self.requests.reserve_next()
+        self.requests.reserve_next()  # keeps the run from continuing as new during the request
         before = self._generation
         try:
             await self._request(before)
@@ -109,7 +109,7 @@ class Rotating(Serving):
 
     @rotate.validator
     def _may_rotate(self) -> None:
-        if self.requests.ended:
+        if self.requests.ended_count:
             self._check_may_rotate()
 
     def _check_may_rotate(self) -> None:

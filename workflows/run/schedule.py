@@ -24,14 +24,14 @@ from workflows.reconcile.verdict import FROZEN_SECONDS, UNREADY_REFRESH_SECONDS,
 
 @dataclass(frozen=True, kw_only=True)
 class Result:
-    """The result of a reconciliation.
+    """The result of a whole reconciliation, from which the next wait is planned.
 
-    note     a message for `Ready` about a pause, an error or a teardown
-    left     describes what a deletion waits for
-    due_at   the nearest date at which a verdict expires
-    gated    a gate has refused the order
-    retried  a child is failing, and the order has its controller try again about once a minute
-    steps    the verdicts of the steps, if an inspection has replaced them. A poll compares these
+    note           a message for `Ready` about a pause, an error or a teardown
+    left           describes what a deletion waits for
+    due_at         the nearest date at which a verdict expires
+    gated          a gate has refused the order
+    retried        a child is failing, and the order has its controller try again about once a minute
+    step_verdicts  the verdicts of the steps, if an inspection has replaced them. A poll compares these
     """
 
     tearing_down: bool = False
@@ -41,7 +41,7 @@ class Result:
     due_at: datetime | None = None
     gated: bool = False
     retried: bool = False
-    steps: tuple[Verdict, ...] = ()
+    step_verdicts: tuple[Verdict, ...] = ()
 
     @property
     def ready(self) -> bool:
@@ -70,7 +70,7 @@ class Backoff:
     failing_since  the time of the first of them, for the status
     stuck_since    since when reconciliations have failed, or have ended with the same reasons. It sets the pause
     grace_until    the time until which a Ready order does not report its failing step
-    moves          the reconciliations in a row that a change of the order has interrupted
+    interruptions  the reconciliations in a row that a change of the order has interrupted
     reasons        the reasons of the last result without a failure
     """
 
@@ -78,7 +78,7 @@ class Backoff:
     failing_since: datetime | None = None
     stuck_since: datetime | None = None
     grace_until: datetime | None = None
-    moves: int = 0
+    interruptions: int = 0
     reasons: frozenset[str] = frozenset()
 
     def lasting_fields(self) -> dict[str, Any]:
@@ -126,23 +126,23 @@ class Backoff:
         return pace.pause(self.failures, self.stuck_for(now), probed=probed)
 
     @property
-    def pause_after_move(self) -> float:
+    def pause_after_interruption(self) -> float:
         """The pause after a change of the order. It grows, so that continuous edits do not cause continuous reads."""
-        return doubled(0.2, self.moves, pace.FIRST_PAUSE)
+        return doubled(0.2, self.interruptions, pace.FIRST_PAUSE)
 
 
 @dataclass
 class Attempt:
-    """The failures of the current reconciliation.
+    """Records the failures of the current reconciliation.
 
-    tries_once    its activities are not retried
-    failed_after  how long the last failed activity took
-    counted       the back-off has counted this reconciliation as failed
-    in_grace      the failure is not reported yet, because the order is Ready and the next attempt may succeed
+    tries_once            its activities are not retried
+    failed_step_duration  how long the last failed activity took
+    counted               the back-off has counted this reconciliation as failed
+    in_grace              the failure is not reported yet, because the order is Ready and the next attempt may succeed
     """
 
     tries_once: bool = False
-    failed_after: timedelta = timedelta()
+    failed_step_duration: timedelta = timedelta()
     counted: bool = False
     in_grace: bool = False
 
@@ -188,9 +188,10 @@ def next_wait(
     """
     delays = [verdict.requeue_after for verdict in result.verdicts if verdict.requeue_after is not None]
     if result.left:
-        delays.append(pace.FIRST_PAUSE)
+        delays.append(pace.FIRST_PAUSE)  # a deletion has no verdict that would request a poll
     if paused:
-        delays.append(FROZEN_SECONDS)
+        delays.append(FROZEN_SECONDS)  # polled like a frozen order, in case the event of its resumption is lost
+    # A waiting order is reconciled in full every few hours, because a poll does not run every part of a step.
     is_waiting = bool(result.unmet) and not result.final and not result.tearing_down
     refresh = UNREADY_REFRESH_SECONDS if is_waiting else None
 
@@ -205,6 +206,7 @@ def next_wait(
     backoff = _with_progress(result, backoff, now, woken)
     if not delays:
         return NextWait(), backoff  # only a signal or a date ends this wait
+    # The longer an order is stuck, the rarer its reconciliations become.
     requested = max(min(delays), pace.repeat_interval(backoff.stuck_for(now)))
     # After hours without progress, frequent polls are as useless as they are behind a gate.
     only_events_help = result.gated or paused or woken is Woken.REFRESH
@@ -217,9 +219,9 @@ def _with_progress(result: Result, backoff: Backoff, now: datetime, woken: Woken
     intervals = (verdict.requeue_after for verdict in result.verdicts if verdict.requeue_after)
     polls_often = bool(result.left) or any(interval < FROZEN_SECONDS for interval in intervals)
     if reasons != backoff.reasons or not polls_often:
-        return replace(backoff, reasons=reasons, stuck_since=None)
+        return replace(backoff, reasons=reasons, stuck_since=None)  # it has made progress, or its wait is cheap
     if result.retried:
         return replace(backoff, stuck_since=None)  # rarer reconciliations would delay the end of an outage
-    if woken is Woken.POLL:
+    if woken is Woken.POLL:  # the poll has asked for a reconciliation that changed nothing
         return replace(backoff, stuck_since=backoff.stuck_since or now)
     return backoff

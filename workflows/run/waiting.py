@@ -1,4 +1,4 @@
-"""Carries out the waits of a run: the poll, the timer for a date, and the wait for late writes."""
+"""Carries out the waits of a run: the poll, the timer for a date, late writes, and its turn in the task queue."""
 
 from __future__ import annotations
 
@@ -13,16 +13,28 @@ from temporalio.exceptions import ActivityError, CancelledError
 from temporalio.exceptions import TimeoutError as TemporalTimeout
 from temporalio.workflow import ActivityCancellationType
 
+from workflows.declaration.kind import OrderKind
 from workflows.reconcile import pace, payloads
+from workflows.reconcile.naming import fairness_key
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.times import rfc3339
 from workflows.run import display, patches
 from workflows.run.requests import Requests
 from workflows.run.schedule import Woken
 
 
+def priority(kind: OrderKind, activity: str, plane_key: str, ref: OrderRef) -> Priority:
+    """Returns an activity's place in the task queue: tenants take turns, and begun reconciliations finish first."""
+    is_last = activity in (payloads.REPORT.name, payloads.RELEASE.name)
+    follows_a_step = any(step.name == activity and step.after for step in kind.steps)
+    if is_last or follows_a_step:
+        return Priority(priority_key=payloads.FINISHING, fairness_key=fairness_key(plane_key, ref))
+    return Priority(fairness_key=fairness_key(plane_key, ref))
+
+
 async def poll(wait: payloads.Wait, priority: Priority, requests: Requests) -> Woken:
-    """Runs the polling activity until it ends or a request arrives."""
-    begun = workflow.now()
+    """Runs the polling activity until it ends or a request arrives, and returns what has ended the wait."""
+    started_at = workflow.now()
     polling: workflow.ActivityHandle[None] = workflow.start_activity(
         payloads.POLL.name,
         wait,
@@ -42,7 +54,8 @@ async def poll(wait: payloads.Wait, priority: Priority, requests: Requests) -> W
         workflow.logger.warning("polling failed permanently: %s", result.cause or result)
         with contextlib.suppress(asyncio.TimeoutError):
             await workflow.wait_condition(lambda: requests.pending, timeout=wait.every)
-    if wait.refresh is not None and workflow.now() - begun >= timedelta(seconds=wait.refresh - 1):
+    # The activity ends up to a second before the refresh is due.
+    if wait.refresh is not None and workflow.now() - started_at >= timedelta(seconds=wait.refresh - 1):
         return Woken.REFRESH
     if wait.is_backoff or requests.pending:
         return Woken.EVENT
@@ -76,7 +89,7 @@ class Timer:
 
 @dataclass
 class LateWrites:
-    """Tracks the steps that may still write although the run no longer waits for them. A teardown outlasts them.
+    """Tracks timed-out or abandoned steps, which may still create a child. A teardown waits until they cannot.
 
     until      the time until which such a step might write
     first_run  the run may follow a terminated or failed one, whose steps are not reported to it
@@ -87,7 +100,7 @@ class LateWrites:
 
     def after_failure(self, error: ActivityError) -> None:
         """Extends `until` if the failed activity may still be running."""
-        if isinstance(error.cause, TemporalTimeout):
+        if isinstance(error.cause, TemporalTimeout):  # its worker may have begun it late
             self.until = workflow.now() + payloads.STEP_DEADLINE
         elif isinstance(error.cause, CancelledError):  # a person cancelled the run; the activity keeps running
             self.until = workflow.now() + payloads.START_TO_CLOSE
@@ -98,13 +111,14 @@ class LateWrites:
             self.until = workflow.now() + payloads.START_TO_CLOSE
 
     def after_admission(self, *, new: bool) -> None:
-        """Records that the order is served. From now on this run tracks all steps. A `new` order had no earlier run."""
-        if not new:
+        """Allows once for the steps of an earlier run. From now on, this run sees the end of every step itself."""
+        if not new:  # a new order has had no earlier run
             self.allow_for_earlier_run()
         self.first_run = False
 
     async def outlast(self) -> None:
         """Sleeps until no earlier step can write any more."""
+        # A failed run's `until` is lost, so its steps are assumed to be running still.
         if workflow.info().attempt > 1 and workflow.patched(patches.RETRIED_TEARDOWN_WAITS):
             self.allow_for_earlier_run()
         if self.until is not None and self.until > workflow.now():

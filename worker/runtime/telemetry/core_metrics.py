@@ -18,7 +18,7 @@ _BUCKETS = {"latency": _LATENCY_BUCKETS, "c5c3_pass_duration": _LATENCY_BUCKETS}
 
 
 class CoreMetrics:
-    """Pass `config` to one `Runtime`, then read its metrics with `text`."""
+    """Collects the Temporal SDK's own metrics. Pass `config` to one `Runtime`, then read them with `text`."""
 
     def __init__(self) -> None:
         with socket.socket() as free:

@@ -100,7 +100,7 @@ def temporal_runtime(metrics: PrometheusConfig) -> Runtime:
 
 
 def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProvider:
-    """Records and exports spans only if a collector is configured. Spans always have ids, for the logs.
+    """Returns a tracer provider that exports spans only if a collector is set. Spans always have ids, for the logs.
 
     The parent's sampling decision is ignored, because the other program may have no collector.
     """
@@ -131,7 +131,7 @@ def log_as_text() -> None:
 
 
 def json_handler(stream: TextIO) -> logging.Handler:
-    """Writes each record as one JSON line with its context."""
+    """Returns a log handler that writes each record as one line of JSON, with its order, step and trace."""
     handler = logging.StreamHandler(stream)
     handler.setFormatter(_formatter())
     handler.addFilter(add_context)

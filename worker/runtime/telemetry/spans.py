@@ -27,7 +27,7 @@ _exporter_log = _FirstMessage()
 
 
 class Spans(SpanExporter):
-    """Logs the start and end of a collector outage. Spans are dropped in between."""
+    """Exports spans to the collector. During an outage it drops them, and logs only the start and the end."""
 
     def __init__(self, endpoint: str) -> None:
         self._url = traces_url(endpoint)

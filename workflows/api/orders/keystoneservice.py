@@ -38,7 +38,7 @@ class Catalog(Model):
 
 
 class AccountProject(Model):
-    """The project that the account works in, referenced or created."""
+    """The Keystone project of the service's user. It has to exist, unless `create` is true."""
 
     name: str
     create: bool = False
@@ -68,7 +68,7 @@ class Account(Model):
 
     @property
     def schedule(self) -> Schedule:
-        """The schedule of the delivered credential."""
+        """The rotation schedule of the delivered credential. Its interval is zero unless the mode is Scheduled."""
         manual = Schedule(interval=timedelta(), grace_period=self.rotation.grace_period)
         return self.rotation if self.rotation.mode == "Scheduled" else manual
 
@@ -103,14 +103,14 @@ class EndpointStatus(Model):
 
 
 class CatalogStatus(Model):
-    """`status.catalog`."""
+    """`status.catalog`: the Keystone ids of the service and its endpoints."""
 
     service_id: str = Field("", alias="serviceID")
     endpoints: tuple[EndpointStatus, ...] = ()
 
 
 class AccountStatus(Model):
-    """`status.account`."""
+    """`status.account`: the Keystone ids of user and project, and the state of the credential."""
 
     secret_name: str = ""
     user_id: str = Field("", alias="userID")
