@@ -19,7 +19,7 @@ from activities.projection.errors import Moved
 from activities.step.errors import at_boundary
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.api.lockout import INTACT, REPORT, UNREADY, Lockout, Phase, Report, shortened
+from workflows.api.lockout import INTACT, REPORT, UNREADY, Lockout, LockoutPhase, Report, shortened
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.lockout import contract, decide
@@ -74,13 +74,13 @@ class Enforcer:
 
     async def _advance(self, lockout: Lockout, report: Report) -> Report:
         """Does the work of the present phase, and returns the next report."""
-        if report.phase is Phase.RESTORED:
+        if report.phase is LockoutPhase.RESTORED:
             return report
         planes = await self._planes(lockout)
         if not planes:
             return decide.without_plane(lockout, report, datetime.now(UTC))
         tenant = await self._tenant(lockout, planes)
-        if report.phase is Phase.RESTORING:
+        if report.phase is LockoutPhase.RESTORING:
             return decide.after_restoring(lockout, report, tenant, datetime.now(UTC))
         intact = decide.intact(lockout, tenant)
         if lockout.report is None or intact != lockout.intact:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from activities.clients.kube.cluster import Object
 from workflows.api.controlplane import PAUSED, without_consents
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.lockout import Lockout, Phase, version_of
+from workflows.api.lockout import Lockout, LockoutPhase, version_of
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.api.requests import RESYNC_REQUESTED, ROTATE, ROTATE_NOW
 from workflows.declaration.kind import OrderKind
@@ -65,7 +65,7 @@ def with_lifted_pause(admitted: Admitted, lockouts: list[Lockout]) -> Admitted:
     This applies only to a spec that was fully provisioned before, because the pause may be holding back an edit.
     """
     version = version_of(admitted.order.uid, admitted.order.generation)
-    if not any(lockout.phase is Phase.RESTORING and version in lockout.intact for lockout in lockouts):
+    if not any(lockout.phase is LockoutPhase.RESTORING and version in lockout.intact for lockout in lockouts):
         return admitted
     return admitted.model_copy(update={"order": admitted.order.model_copy(update={"paused": "", "restoring": True})})
 

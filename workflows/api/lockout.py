@@ -59,7 +59,7 @@ class Access(Model):
         return not (self.done or self.final)
 
 
-class Phase(StrEnum):
+class LockoutPhase(StrEnum):
     """How far the worker has come with taking a namespace's access, or with giving it back."""
 
     TAKING = "Taking"
@@ -80,7 +80,7 @@ class Report(Model):
     """
 
     requested: AwareDatetime
-    phase: Phase
+    phase: LockoutPhase
     entered: AwareDatetime
     accesses: tuple[Access, ...] = ()
     omitted: int = 0
@@ -157,20 +157,20 @@ class Lockout(Model):
         return lease_name(self.plane_namespace, self.namespace, self.cluster)
 
     @property
-    def phase(self) -> Phase:
+    def phase(self) -> LockoutPhase:
         if self.report is not None:
             return self.report.phase
-        return Phase.GIVING_BACK if self.undo else Phase.TAKING
+        return LockoutPhase.GIVING_BACK if self.undo else LockoutPhase.TAKING
 
     @property
     def closed(self) -> bool:
         """True while the namespace's orders are refused."""
-        return self.phase not in (Phase.RESTORING, Phase.RESTORED)
+        return self.phase not in (LockoutPhase.RESTORING, LockoutPhase.RESTORED)
 
     @property
     def settled(self) -> bool:
         """True once the worker has finished taking the access, or giving it back."""
-        return self.phase in (Phase.TAKEN, Phase.RESTORED)
+        return self.phase in (LockoutPhase.TAKEN, LockoutPhase.RESTORED)
 
     @property
     def undo_command(self) -> str:

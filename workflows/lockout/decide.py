@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from workflows.api.controlplane import PAUSED, ControlPlane
-from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, Phase, Report, version_of
+from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase, Report, version_of
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.conditions import READY
@@ -141,9 +141,9 @@ def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
 def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
     """Returns the report after a pass that takes access away. `tenant` must have been read before that pass."""
     # An order that is created later is refused from its start, and must not reopen the phase.
-    waits = [] if report.phase is Phase.TAKEN else _not_yet_stopped(tenant, _age(report, now))
+    waits = [] if report.phase is LockoutPhase.TAKEN else _not_yet_stopped(tenant, _age(report, now))
     entries = [*accesses, *waits]
-    phase = Phase.TAKING if any(entry.pending for entry in entries) else Phase.TAKEN
+    phase = LockoutPhase.TAKING if any(entry.pending for entry in entries) else LockoutPhase.TAKEN
     return _entering(report, phase, now).listing(entries)
 
 
@@ -152,7 +152,7 @@ def after_giving_back(report: Report, accesses: Sequence[Access], tenant: Tenant
     # The orders' status has to show the lockout first, or a status from before it would count as restored.
     waits = [wait for wait in _not_yet_stopped(tenant, _age(report, now)) if wait.pending]
     entries = [*accesses, *waits]
-    phase = Phase.GIVING_BACK if any(entry.pending for entry in entries) else Phase.RESTORING
+    phase = LockoutPhase.GIVING_BACK if any(entry.pending for entry in entries) else LockoutPhase.RESTORING
     return _entering(report, phase, now).listing(entries)
 
 
@@ -164,7 +164,7 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
         orders.append(_of_cluster(f"they replace their credentials once their cluster is reached: {tenant.unread}"))
     if _age(report, now) > RESTORED_SECONDS:
         orders = [entry.model_copy(update={"final": not entry.done}) for entry in orders]
-    phase = Phase.RESTORING if any(entry.pending for entry in orders) else Phase.RESTORED
+    phase = LockoutPhase.RESTORING if any(entry.pending for entry in orders) else LockoutPhase.RESTORED
     return _entering(report, phase, now).listing([*entries, *orders])
 
 
@@ -175,18 +175,18 @@ def without_plane(lockout: Lockout, report: Report, now: datetime) -> Report:
     """
     message = f"namespace {lockout.plane_namespace} has no ControlPlane"
     entry = Access(order=_ALL_KINDS, what="all access", final=True, message=message)
-    return _entering(report, Phase.RESTORED if lockout.undo else Phase.TAKEN, now).listing([entry])
+    return _entering(report, LockoutPhase.RESTORED if lockout.undo else LockoutPhase.TAKEN, now).listing([entry])
 
 
 def is_expired(report: Report, now: datetime) -> bool:
-    return report.phase is Phase.RESTORED and _age(report, now) >= KEPT_SECONDS
+    return report.phase is LockoutPhase.RESTORED and _age(report, now) >= KEPT_SECONDS
 
 
 def pause(report: Report, now: datetime) -> float | None:
     """Returns the seconds until the next pass, or None if no further pass is needed."""
-    if report.phase is Phase.RESTORED:
+    if report.phase is LockoutPhase.RESTORED:
         return KEPT_SECONDS
-    if report.phase is Phase.TAKEN and not report.trouble:
+    if report.phase is LockoutPhase.TAKEN and not report.trouble:
         return None
     # The pause grows with the phase's age, because each pass costs Temporal actions.
     return min(max(FIRST_PAUSE, _age(report, now) / 10), _LONGEST_PAUSE)
@@ -238,7 +238,7 @@ def _of_cluster(message: str) -> Access:
     return Access(order=_ALL_KINDS, what=_ORDERS, message=message)
 
 
-def _entering(report: Report, phase: Phase, now: datetime) -> Report:
+def _entering(report: Report, phase: LockoutPhase, now: datetime) -> Report:
     return report if phase is report.phase else report.model_copy(update={"phase": phase, "entered": now})
 
 

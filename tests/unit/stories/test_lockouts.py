@@ -19,7 +19,7 @@ from worker.cli.errors import NotDone
 from worker.cli.revoke import revoke
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, KORC_USER, LEASE
-from workflows.api.lockout import LABELS, Lockout, Phase
+from workflows.api.lockout import LABELS, Lockout, LockoutPhase
 from workflows.lockout.contract import LeaseRef
 from workflows.registry import REGISTRY
 
@@ -89,7 +89,7 @@ async def test_old_paused_and_new_orders_are_refused_and_an_undo_serves_them_des
         assert await reasons(story, ref) == {"AccessRevoked"}
     assert "two-user" not in story.keystone.names("User")
     assert not await logs_in(story, "user")
-    assert (await one_pass(story)).phase is Phase.TAKEN
+    assert (await one_pass(story)).phase is LockoutPhase.TAKEN
 
     assert await undone(story) == {}
     assert await logs_in(story, "user")
@@ -172,7 +172,7 @@ async def test_a_revoke_during_an_undo_closes_the_gate_and_ends_the_new_credenti
     restoring = await recorded(story)
     await command(story, undo=True)
     assert await recorded(story) == restoring
-    assert restoring.phase is Phase.RESTORING
+    assert restoring.phase is LockoutPhase.RESTORING
 
     await command(story)
     assert (await recorded(story)).closed

@@ -11,12 +11,12 @@ from tests.support.watcher.objects import child, order, plane, ready, ref
 from tests.support.watcher.running import running
 from tests.unit.watcher.test_engine import rig  # noqa: F401
 from watcher.queue.signals import NotAccepted
-from workflows.api.lockout import REPORT, Lockout, Phase, Report
+from workflows.api.lockout import REPORT, Lockout, LockoutPhase, Report
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 
 
-def lease(phase: Phase | None = None):
+def lease(phase: LockoutPhase | None = None):
     found = Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW).lease()
     if phase:
         found["metadata"]["annotations"][REPORT] = Report(requested=NOW, phase=phase, entered=NOW).text
@@ -39,18 +39,18 @@ async def test_a_request_starts_the_run_and_its_phases_wake_the_namespaces_order
     async with running(rig.engine):
         await until(lambda: len(signaller.signals) == 2)
         assert await effect(leases.say("ADDED", lease())) == (1, [])
-        assert await effect(leases.say("MODIFIED", lease(Phase.TAKING))) == (0, [ref()])
-        assert await effect(leases.say("MODIFIED", lease(Phase.TAKING))) == (0, [])
+        assert await effect(leases.say("MODIFIED", lease(LockoutPhase.TAKING))) == (0, [ref()])
+        assert await effect(leases.say("MODIFIED", lease(LockoutPhase.TAKING))) == (0, [])
         foreign = child("foreign", of=ref("other", "team-b"), status="False")
         assert (await effect(rig.server.of("projects").say("ADDED", foreign)))[0] == 0
         orphan = child(of=ref("gone"), status="False")
         assert (await effect(rig.server.of("projects").say("ADDED", orphan)))[0] == 1
-        assert await effect(leases.say("DELETED", lease(Phase.TAKING))) == (0, [ref()])
+        assert await effect(leases.say("DELETED", lease(LockoutPhase.TAKING))) == (0, [ref()])
 
 
 @clock.virtual
 async def test_a_start_signals_each_lockout_once_temporal_accepts_it(rig):  # noqa: F811
-    rig.server.of("leases").objects = [lease(Phase.TAKEN)]
+    rig.server.of("leases").objects = [lease(LockoutPhase.TAKEN)]
     rig.signaller.refusing = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
     async with running(rig.engine):
         await asyncio.sleep(2)

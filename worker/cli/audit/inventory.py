@@ -25,7 +25,7 @@ from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
-from workflows.api.lockout import LABELS, Lockout, Phase
+from workflows.api.lockout import LABELS, Lockout, LockoutPhase
 from workflows.children.declared import Beside
 from workflows.declaration.kind import Registry
 from workflows.reconcile.naming import order_named
@@ -189,7 +189,7 @@ async def _lockouts(management: Cluster) -> dict[tuple[str, str, str], Lockout]:
     return {
         (lockout.plane_namespace, lockout.cluster, lockout.namespace): lockout
         for lockout in map(Lockout.of, leases["items"])
-        if lockout is not None and lockout.phase is not Phase.RESTORED
+        if lockout is not None and lockout.phase is not LockoutPhase.RESTORED
     }
 
 

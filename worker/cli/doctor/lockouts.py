@@ -7,14 +7,16 @@ from worker.cli.doctor.check import Check, ok, warn
 from worker.cli.orders import age
 from worker.cli.plane.names import place, some
 from workflows.api.kinds import LEASE
-from workflows.api.lockout import LABELS, Lockout, Phase
+from workflows.api.lockout import LABELS, Lockout, LockoutPhase
 
 AREA = "orders"
 
 
 async def checks(management: Cluster) -> list[Check]:
     leases = (await management.list(LEASE, labels=LABELS))["items"]
-    return [_check(lockout) for lockout in map(Lockout.of, leases) if lockout and lockout.phase is not Phase.RESTORED]
+    return [
+        _check(lockout) for lockout in map(Lockout.of, leases) if lockout and lockout.phase is not LockoutPhase.RESTORED
+    ]
 
 
 def _check(lockout: Lockout) -> Check:

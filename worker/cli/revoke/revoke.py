@@ -22,7 +22,7 @@ from worker.cli.plane.names import place
 from worker.cli.reach import Reach
 from worker.cli.revoke.plan import Plan, elsewhere, plans
 from workflows.api.kinds import LEASE
-from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, Phase
+from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase
 from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
 
@@ -41,7 +41,7 @@ class LockoutOutcome(Model):
     """
 
     plane_namespace: str
-    phase: Phase
+    phase: LockoutPhase
     answered: bool = False
     accesses: tuple[Access, ...] = ()
     omitted: int = 0
