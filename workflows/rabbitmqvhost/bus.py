@@ -1,4 +1,4 @@
-"""The plane's message bus: the gate, what the watcher follows, and the answers of the broker."""
+"""Declares what a RabbitMQVhost needs of its plane, and describes the broker's answers for the decisions."""
 
 from __future__ import annotations
 
@@ -15,16 +15,21 @@ from workflows.reconcile.verdict import REFRESH_SECONDS
 
 
 def cluster_name(plane: ControlPlane | None) -> str:
+    """Returns the name of the plane's RabbitmqCluster. It is empty if the plane is gone or runs no broker."""
     messaging = plane.spec.infrastructure.messaging if plane else None
     return messaging.cluster_ref.name if messaging else ""
 
 
 def managed(plane: ControlPlane) -> Gate | None:
+    """Requires a plane that runs its own broker, because creating a vhost needs the administrator's login."""
     if cluster_name(plane):
         return None
-    reason, lack = reasons.NOT_MANAGED, "uses a foreign broker, whose administrator it does not know"
     if plane.spec.infrastructure.messaging is None:
-        reason, lack = reasons.NOT_DECLARED, "has no message bus"
+        reason = reasons.NOT_DECLARED
+        lack = "has no message bus"
+    else:
+        reason = reasons.NOT_MANAGED
+        lack = "uses a foreign broker, whose administrator it does not know"
     message = f"ControlPlane {plane.key} {lack}. A vhost needs spec.infrastructure.messaging.clusterRef."
     return Gate(reason=reason, message=message, requeue_after=REFRESH_SECONDS)
 
@@ -42,10 +47,10 @@ PLANE_USE = PlaneUse(
 )
 
 
-class Access(Enum):
-    """What an AMQP login has shown. A vhost at its limit of connections counts as open."""
+class LoginState(Enum):
+    """Classifies the result of logging in to the vhost over AMQP."""
 
-    OPEN = "the user opens the vhost"
+    OPEN = "the user opens the vhost, or is refused only because the vhost has reached its limit of connections"
     NO_USER = "the broker refuses user or password"
     NO_VHOST = "the broker has no such vhost"
     NO_PERMISSION = "the user has no permission in the vhost"
@@ -54,37 +59,38 @@ class Access(Enum):
 
 
 @dataclass(frozen=True)
-class Login:
-    """`words` are the broker's if it has refused the user, and otherwise whole sentences."""
+class LoginResult:
+    """The result of one login. `message` quotes the broker's refusal, or else explains why the login has failed."""
 
-    access: Access
-    words: str = ""
+    state: LoginState
+    message: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Answers:
-    """What the broker has answered. Users are given by their generation.
+    """Holds what the broker has reported about the vhost and its users. A user is given by its generation.
 
-    silence    why the management API has not answered. Only `logins` means anything then
-    tags       of the vhost; None if the broker has no such vhost
+    error      why the management API has not answered. If it is set, only `logins` means anything
+    tags       the vhost's tags; None if the broker has no such vhost
     protected  an administrator has protected the vhost from deletion
-    permitted  the users that have a permission in this vhost and in no other
+    permitted  the users that have a permission in this vhost and in no other, which makes them the order's own
     narrowed   those of them whose permission is less than the declared one
-    others     the other users that exist, among those that were asked for
+    others     foreign users that have the name of a generation, as far as they were looked up
     connected  the replaced users that have a connection
+    logins     the results of the logins that were tried
     """
 
-    silence: str = ""
+    error: str = ""
     tags: frozenset[str] | None = None
     protected: bool = False
     permitted: frozenset[int] = frozenset()
     narrowed: frozenset[int] = frozenset()
     others: frozenset[int] = frozenset()
     connected: frozenset[int] = frozenset()
-    logins: Mapping[int, Login] = field(default_factory=dict)
+    logins: Mapping[int, LoginResult] = field(default_factory=dict)
 
     @property
-    def refused(self) -> bool:
-        """True if the topology operator has to declare something again."""
-        lost = (Access.NO_USER, Access.NO_VHOST, Access.NO_PERMISSION)
-        return bool(self.narrowed) or any(each.access in lost for each in self.logins.values())
+    def needs_repair(self) -> bool:
+        """True if the broker has lost a vhost, user or permission, which the operator then has to declare again."""
+        lost = (LoginState.NO_USER, LoginState.NO_VHOST, LoginState.NO_PERMISSION)
+        return bool(self.narrowed) or any(login.state in lost for login in self.logins.values())

@@ -25,13 +25,13 @@ Spec = Mapping[str, Any]
 
 
 def tls_secrets(spec: Spec) -> tuple[str, str]:
-    """The names of the Secret with the broker's certificate, and of the one with its clients' CA. They may be empty."""
+    """Returns the names of two Secrets: the broker's certificate, and its clients' CA. Either may be empty."""
     tls = spec.get("tls") or {}
     return tls.get("secretName") or "", tls.get("caSecretName") or ""
 
 
 def followed_secrets(spec: Spec) -> Iterator[str]:
-    """The Secrets whose renewal has to reach the delivered ones."""
+    """Returns the TLS Secrets that the watcher follows, so that a renewed CA is delivered."""
     return (name for name in tls_secrets(spec) if name)
 
 
@@ -40,23 +40,32 @@ def admin_is_in_vault(spec: Spec) -> bool:
 
 
 def admin_secret(status: Mapping[str, Any]) -> str:
-    """With `secretBackend.externalSecret`, `defaultUser` names a Secret that is never made, so `binding` goes first."""
-    reference = (status.get("defaultUser") or {}).get("secretReference") or {}
-    return (status.get("binding") or {}).get("name") or reference.get("name") or ""
+    """Returns the name of the Secret with the administrator's login, or an empty string if the status has none."""
+    # With `secretBackend.externalSecret`, `defaultUser` names a Secret that is never created, so `binding` goes first.
+    binding = status.get("binding") or {}
+    if binding.get("name"):
+        return str(binding["name"])
+    default_user = status.get("defaultUser") or {}
+    return (default_user.get("secretReference") or {}).get("name") or ""
 
 
 def service_of(cluster: Child, host: str, port: str) -> Address:
-    """The address in the administrator's Secret, with the Service's in place of a part that cannot be used.
+    """Returns the broker's address from `host` and `port` of the administrator's Secret.
 
-    An external Secret is written by hand, and no operator reads these two keys. The cluster operator's own example has
-    a host without a dot, which no other namespace can resolve.
+    An external Secret is written by hand, and no operator checks these keys. So the Service's host or port replaces a
+    value that cannot be used.
     """
+    if not _is_resolvable(host):
+        host = f"{cluster.metadata.name}.{cluster.metadata.namespace}.svc"
+    with_port = Address.parse(f"any:{port}")
+    return Address(host=host, port=with_port.port if with_port else PLAIN_PORT)
+
+
+def _is_resolvable(host: str) -> bool:
+    """False for a malformed host, and for a short name, which no other namespace can resolve."""
     if not ("." in host or ":" in host or host == "localhost"):
-        host = ""
-    service = f"{cluster.metadata.name}.{cluster.metadata.namespace}.svc"
-    named = Address.parse(f"[{host}]:{PLAIN_PORT}" if ":" in host else f"{host}:{PLAIN_PORT}")
-    numbered = Address.parse(f"{service}:{port}")
-    return Address(host=named.host if named else service, port=numbered.port if numbered else PLAIN_PORT)
+        return False
+    return Address.parse(str(Address(host=host, port=PLAIN_PORT))) == Address(host=host, port=PLAIN_PORT)
 
 
 def _vault(spec: Spec) -> Spec:
@@ -65,7 +74,7 @@ def _vault(spec: Spec) -> Spec:
 
 @dataclass(frozen=True)
 class Bus:
-    """A RabbitmqCluster.
+    """Derives addresses, TLS settings and availability from a RabbitmqCluster.
 
     service  the address in its administrator's Secret
     names    the hosts for which its certificate is valid; empty if they are unknown
@@ -85,48 +94,57 @@ class Bus:
 
     @property
     def tls_only(self) -> bool:
-        disabled = (self.cluster.spec.get("tls") or {}).get("disableNonTLSListeners")
-        return self.has_tls and bool(disabled or self._setting("listeners.tcp") == "none")
+        """True if the broker has closed its port without TLS."""
+        if not self.has_tls:
+            return False
+        is_disabled = bool((self.cluster.spec.get("tls") or {}).get("disableNonTLSListeners"))
+        return is_disabled or self._setting("listeners.tcp") == "none"
 
     @property
     def certificate_secret(self) -> str:
-        """Empty without TLS, and if Vault issues the certificate."""
+        """Returns the name of the certificate's Secret. It is empty without TLS, and if Vault is the issuer."""
         return tls_secrets(self.cluster.spec)[0]
 
     @property
     def demands_client_certificate(self) -> bool:
-        """True if the settings have the demand. `caSecretName` and Vault turn `verify_peer` on.
+        """True if the broker's settings refuse a TLS client without a certificate.
 
         From Erlang 26 on, `verify_peer` alone demands a certificate too. Only a login shows that.
         """
-        clients_secret = tls_secrets(self.cluster.spec)[1]
-        by_default = "verify_peer" if clients_secret or not self.certificate_secret else "verify_none"
-        verifies = (self._setting("ssl_options.verify") or by_default) == "verify_peer"
-        return self.has_tls and verifies and self._setting("ssl_options.fail_if_no_peer_cert") == "true"
+        if not self.has_tls or self._setting("ssl_options.fail_if_no_peer_cert") != "true":
+            return False
+        if verify := self._setting("ssl_options.verify"):
+            return verify == "verify_peer"
+        # The cluster operator sets `verify_peer` if there is a CA for clients, or if Vault issues the certificate.
+        own_secret, clients_secret = tls_secrets(self.cluster.spec)
+        return bool(clients_secret) or not own_secret
 
     @property
     def plain_address(self) -> Address:
-        """With `secretName` the Secret names the TLS port, even if the plain one is open."""
+        """Returns the address of the listener without TLS."""
+        # With `tls.secretName`, the administrator's Secret names the TLS port, even if the plain one is open.
         if self.certificate_secret or self.service.port == TLS_PORT:
             return Address(host=self.service.host, port=PLAIN_PORT)
         return self.service
 
     @property
     def tls_address(self) -> Address:
-        """With a certificate from Vault the Secret names the plain port, even if that is closed."""
+        """Returns the address of the listener with TLS."""
+        # With a certificate from Vault, the administrator's Secret names the plain port, even if that is closed.
         port = TLS_PORT if self.service.port == PLAIN_PORT else self.service.port
         return Address(host=self._certified_host, port=port)
 
     @property
     def address(self) -> Address:
-        """The address for the clients on the management cluster."""
+        """Returns the address for the clients on the management cluster."""
         return self.tls_address if self.tls_only else self.plain_address
 
     @property
     def management_url(self) -> str:
-        """The address that the topology operator uses. With TLS that is HTTPS, even if the plain port is open."""
-        if named := self.cluster.metadata.annotations.get(MANAGEMENT_URL):
-            return (named if named.startswith("http") else f"http://{named}").rstrip("/")
+        """Returns the URL of the management API that the topology operator uses. With TLS that is always HTTPS."""
+        if annotated := self.cluster.metadata.annotations.get(MANAGEMENT_URL):
+            url = annotated if annotated.startswith("http") else f"http://{annotated}"
+            return url.rstrip("/")
         if self.has_tls:
             root = f"https://{Address(host=self.service.host, port=15671)}"
         else:
@@ -135,13 +153,13 @@ class Bus:
 
     @property
     def server_name(self) -> str:
-        """The name by which the worker verifies the Service. A certificate may have only the published host."""
+        """Returns the host name against which the worker verifies the broker's certificate."""
         if self.is_valid_for(self._certified_host):
             return self._certified_host
-        return self.names[0].replace("*", "any")
+        return self.names[0].replace("*", "any")  # the certificate may name only the published host
 
     def is_valid_for(self, host: str) -> bool:
-        """False if a client that connects to this host refuses the certificate for its names."""
+        """True if the broker's certificate covers this host, or if its names are unknown."""
         if not self.names:
             return True
         try:
@@ -152,7 +170,7 @@ class Bus:
 
     @property
     def unavailable(self) -> str:
-        """Why nothing can be created or deleted now; empty if it can. One replica is enough."""
+        """Returns why nothing can be created or deleted in the broker now. It is empty if one replica is ready."""
         conditions = self.cluster.status.conditions
         if self.cluster.spec.get("replicas") == 0:
             return f"{self} is scaled to zero."
@@ -161,8 +179,8 @@ class Bus:
         return f"{self} is not available yet."
 
     @property
-    def whole_since(self) -> datetime | None:
-        """Since when all replicas are ready. Only then does a list of connections have them all."""
+    def all_ready_since(self) -> datetime | None:
+        """Returns since when all replicas are ready, or None. Only then is a list of connections complete."""
         ready = find(self.cluster.status.conditions, "AllReplicasReady")
         if ready is None or ready.status != "True":
             return None
@@ -170,14 +188,14 @@ class Bus:
 
     @property
     def _certified_host(self) -> str:
-        """The cluster operator asks for a certificate with the cluster's domain, and leaves that out of the Secret."""
+        """Returns the Service's host as the certificate spells it, such as `mq.openstack.svc.cluster.local`."""
         host = self.service.host
         if self.is_valid_for(host) or not host.endswith(".svc"):
             return host
         return next((name for name in self.names if name.startswith(f"{host}.")), host)
 
     def _setting(self, key: str) -> str:
-        """The key's last value in `additionalConfig`, without quotes and comment; or empty."""
+        """Returns the key's last value in `additionalConfig`, without quotes and comment, or an empty string."""
         settings = (self.cluster.spec.get("rabbitmq") or {}).get("additionalConfig") or ""
         values: list[str] = re.findall(rf"^[ \t]*{re.escape(key)}[ \t]*=[ \t]*([^\s#]+)", settings, re.MULTILINE)
         return values[-1].strip("'\"") if values else ""

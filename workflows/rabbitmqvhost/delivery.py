@@ -1,4 +1,4 @@
-"""The content of the Secret beside a RabbitMQVhost."""
+"""Decides on the address and the values in the Secret beside a RabbitMQVhost."""
 
 from __future__ import annotations
 
@@ -22,27 +22,31 @@ LAYOUT = backup.Layout(
 
 
 def skipped(blocker: Verdict) -> Verdict:
-    """A wait for the bus reads the same on both conditions."""
+    """Returns `DeliveryReady` for a skipped delivery. If the broker is the cause, it repeats that reason."""
     if blocker.reason in (reasons.WAITING_FOR_ADMIN, reasons.WAITING_FOR_BROKER, reasons.NOT_SUPPORTED):
         return blocker.model_copy(update={"type": backup.DELIVERY_READY})
     return LAYOUT.skipped(blocker)
 
 
-def address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Address | Verdict:
-    """The broker's Service on the management cluster, and elsewhere the published endpoint."""
+def address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Address | None:
+    """Returns the address to deliver. None if the order needs a published endpoint and the plane has no valid one."""
     if not order.cluster:
         return bus.address
-    endpoint = plane.spec.infrastructure.published_messaging_endpoint
+    return Address.parse(plane.spec.infrastructure.published_messaging_endpoint)
+
+
+def no_address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Verdict:
+    """Returns the refusal for an order for which `address` has returned None."""
     field = f"spec.infrastructure.publishedMessagingEndpoint of ControlPlane {plane.key}"
-    if not endpoint:
-        message = f"The order is on {order.location}, which does not reach {bus.address}. Set {field}."
-        return not_ready(backup.DELIVERY_READY, reasons.NOT_PUBLISHED, message, REFRESH_SECONDS)
-    message = f"{field} is {endpoint!r}, which is not HOST:PORT with a port from 1 to 65535 ([HOST]:PORT for IPv6)."
-    return Address.parse(endpoint) or not_ready(backup.DELIVERY_READY, backup.DELIVERY_ERROR, message, REFRESH_SECONDS)
+    if endpoint := plane.spec.infrastructure.published_messaging_endpoint:
+        message = f"{field} is {endpoint!r}, which is not HOST:PORT with a port from 1 to 65535 ([HOST]:PORT for IPv6)."
+        return not_ready(backup.DELIVERY_READY, backup.DELIVERY_ERROR, message, REFRESH_SECONDS)
+    message = f"The order is on {order.location}, which does not reach {bus.address}. Set {field}."
+    return not_ready(backup.DELIVERY_READY, reasons.NOT_PUBLISHED, message, REFRESH_SECONDS)
 
 
 def has_tls(order: OrderRef, plane: ControlPlane, bus: Bus) -> bool:
-    """Whether the delivered address has TLS. The plane names no scheme, so a published endpoint's port decides."""
+    """True if the delivered address has TLS. The plane names no scheme, so a published endpoint's port decides."""
     if bus.tls_only:
         return True
     published = Address.parse(plane.spec.infrastructure.published_messaging_endpoint)
@@ -51,8 +55,11 @@ def has_tls(order: OrderRef, plane: ControlPlane, bus: Bus) -> bool:
     return published.port == TLS_PORT or (bus.has_tls and published.port == bus.tls_address.port)
 
 
-def checked(delivered: Verdict, order: OrderRef, to: Address, bus: Bus, *, tls: bool) -> Verdict:
-    """The condition once the Secret is written. A wrong certificate does not hold a new password back."""
+def check_certificate(delivered: Verdict, order: OrderRef, to: Address, bus: Bus, *, tls: bool) -> Verdict:
+    """Returns `DeliveryReady` for a written Secret: False if the broker's certificate does not cover its host.
+
+    This check follows the write, so that a wrong certificate does not hold a new password back.
+    """
     if tls and not bus.is_valid_for(to.host):
         message = (
             f"The certificate of {bus} is not valid for {to.host!r}, so clients refuse it. Add that name to the"
@@ -69,6 +76,7 @@ def checked(delivered: Verdict, order: OrderRef, to: Address, bus: Bus, *, tls: 
 
 
 def values(to: Address, vhost: str, user: str, password: str, *, tls: bool) -> dict[str, str]:
-    """Only activities call this function."""
-    url = f"rabbit://{user}:{quote(password, safe='')}@{to}/{vhost}{'?ssl=true' if tls else ''}"
+    """Returns the data of the delivered Secret. It contains the password, so only activities call this function."""
+    query = "?ssl=true" if tls else ""
+    url = f"rabbit://{user}:{quote(password, safe='')}@{to}/{vhost}{query}"
     return dict(zip(LAYOUT.keys, (url, to.host, str(to.port), user, password, vhost), strict=True))

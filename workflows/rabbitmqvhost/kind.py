@@ -36,10 +36,20 @@ def _upcoming(spec: Spec, status: Mapping[str, Any]) -> NextRotation:
 
 
 def _keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
-    """The generations in the status. Every change of another one is then a reason to reconcile."""
-    users, prefix = users_in(order.status), topology.marks(ref, "").prefix
-    kept = (0, users.generation, users.previous_generation)
-    return lambda name: not users.generation or generation(name.removeprefix(prefix).rpartition("-v")[2]) in kept
+    """Returns the test for a child that the order still needs: the Vhost, and the generations in its status.
+
+    Every change of another child is a reason to reconcile.
+    """
+    users = users_in(order.status)
+    prefix = topology.marks(ref, "").prefix
+
+    def keeps(name: str) -> bool:
+        if not users.generation:
+            return True  # the first generation is still being made
+        number = generation(name.removeprefix(prefix).rpartition("-v")[2])
+        return not number or number in (users.generation, users.previous_generation)
+
+    return keeps
 
 
 _VHOST = ConditionType(reasons.VHOST_READY, metric="RabbitMQVhostProvision", error=reasons.ERROR)

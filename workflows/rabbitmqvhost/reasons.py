@@ -1,4 +1,4 @@
-"""RabbitMQVhost's first condition and its reasons. `workflows.delivery.backup` has most of those of the delivery."""
+"""The condition `VhostReady` and its reasons. Most reasons of `DeliveryReady` are in `workflows.delivery.backup`."""
 
 from __future__ import annotations
 

@@ -8,91 +8,144 @@ stray. It gets a User for a moment, whose deletion removes it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET
 from workflows.children.removal import Removing, decide_removal
-from workflows.rabbitmqvhost import topology
+from workflows.children.state import ChildState
 from workflows.rabbitmqvhost.bus import Answers
-from workflows.rabbitmqvhost.topology import PASSWORD, PERMISSION, STRAY, TAG, USER, Topology, decide_child, state_of
+from workflows.rabbitmqvhost.topology import (
+    PASSWORD,
+    PERMISSION,
+    PERMISSIONS,
+    SECRETS,
+    STRAY,
+    TAG,
+    USER,
+    USERS,
+    VHOSTS,
+    Topology,
+    decide_child,
+    state_of,
+)
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.observed import Seen, mention, reference_to
 
 
-def decide_users(made: Topology, kept: Collection[int], answers: Answers, seen: Seen) -> Removing:
-    """Removes all generations but the kept ones, and the strays. The broker has answered."""
-    children = made.children
+def decide_users(topology: Topology, kept: Collection[int], answers: Answers, seen: Seen) -> Removing:
+    """Removes all generations but the kept ones, and the strays. Call it only if the broker has answered."""
+    children = topology.children
     users = children.generations(BROKER_USER, USER, seen)
     strays = children.generations(BROKER_USER, STRAY, seen)
     writes: list[Write] = []
     left: list[str] = []
     leaving = [user for number, user in users.items() if number not in kept]
+
     for number in sorted(answers.permitted - {*users, *strays, *kept}):
-        secret = made.secret(number, STRAY)
-        body = made.user(number, STRAY) if seen.of(secret) else secret
-        writes += [] if seen.of(body) else [write(Act.CREATE, body, log="removing a stray vhost user generation")]
-        left.append(f"user {made.user_name(number)!r} to be removed from the broker")
+        writes += _create_for_stray(topology, number, seen)
+        left.append(f"user {topology.user_name(number)!r} to be removed from the broker")
     for stray in strays.values():
-        # The operator deletes a user only after it has declared it.
-        if stray.deleting or (state := state_of(stray)).ready:
+        state = state_of(stray)
+        if stray.deleting or state.ready:
             leaving.append(stray)
-        else:
+        else:  # the operator deletes a user only after it has declared it
             left.append(f"{mention(reference_to(stray))} to be declared: {state.message}")
+
+    # A Permission and a password go last, when neither a User nor the broker has their user any more.
     in_use = {*kept, *users, *strays, *answers.permitted}
     for kind, stem in ((BROKER_PERMISSION, PERMISSION), (SECRET, PASSWORD)):
         leaving += [child for number, child in children.generations(kind, stem, seen).items() if number not in in_use]
-    unused = children.generations(SECRET, STRAY, seen).items()
-    leaving += [secret for number, secret in unused if number not in strays and number not in answers.permitted]
+    for number, secret in children.generations(SECRET, STRAY, seen).items():
+        if number not in strays and number not in answers.permitted:
+            leaving.append(secret)
+
+    # Children are selected by name, and a stray's Secret has the name of its User. So Secrets wait for the strays.
+    declared = (USERS, PERMISSIONS) if strays else (USERS, PERMISSIONS, SECRETS)
     names = {child.metadata.name for child in leaving}
-    # A stray's Secret has the name of its User.
-    declared = (topology.USERS, topology.PERMISSIONS, *(() if strays else (topology.SECRETS,)))
     removing = decide_removal(declared, children.marks, children.plane, seen, lambda name: name not in names)
     return Removing(
         writes=(*writes, *removing.writes), left=(*left, *removing.left), linger=bool(left) or removing.linger
     )
 
 
-def decide_vhost(made: Topology, answers: Answers | None, seen: Seen, *, drop: bool, served: bool) -> Removing:
-    """Deletes the Vhost with the policy of this moment.
+def _create_for_stray(topology: Topology, number: int, seen: Seen) -> list[Write]:
+    """Creates the Secret, and then the User, whose deletion removes a stray from the broker."""
+    for body in (topology.secret(number, STRAY), topology.user(number, STRAY)):
+        if seen.of(body) is None:
+            return [write(Act.CREATE, body, log="removing a stray vhost user generation")]
+    return []
+
+
+def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, drop: bool, served: bool) -> Removing:
+    """Gives the Vhost the order's current deletion policy, and deletes it.
 
     answers  None if the plane or the RabbitmqCluster is gone
     drop     the order's policy is Delete
     served   the order has had the vhost. A retained one that it never got is left to the next order
     """
-    live = made.children.own(BROKER_VHOST, "vhost", seen)
-    exists = answers is not None and answers.tags is not None
-    tagged = answers is not None and TAG in (answers.tags or ())
+    children = topology.children
+    live = children.own(BROKER_VHOST, "vhost", seen)
+    broker = answers or Answers()  # a broker that is gone has no vhost
+    in_broker = broker.tags is not None
+    tagged = TAG in (broker.tags or ())
+
     if live is None:
-        if drop and served and tagged and seen.of(made.vhost()) is None and BROKER_VHOST not in seen.unserved:
-            left = f"vhost {made.vhost_name!r} to be removed from the broker"
-            return Removing(writes=(write(Act.CREATE, made.new_vhost({}, "delete")),), left=(left,), linger=True)
+        if drop and served and tagged:
+            return _recreate_to_delete(topology, seen)
         return Removing()
-    if change := _change(live, drop=drop, needs_tag=exists and not tagged):
-        return Removing(
-            writes=(patch(reference_to(live), {"spec": change}),), left=("the vhost's policy to be written",)
-        )
-    state = decide_child(made.vhost(), made.children.marks, seen)
-    # A child that the operator has not declared has no finalizer yet, and a tag has to reach the broker first.
-    undeclared = not live.metadata.finalizers if drop else not (tagged or state.ready)
-    if exists and undeclared and not live.deleting:
-        return Removing(left=(f"{mention(made.vhost())} to be declared: {state.message}",), linger=True)
-    removing = decide_removal((topology.VHOSTS,), made.children.marks, made.children.plane, seen)
-    if drop and live.deleting and answers is not None and answers.protected:
+
+    change = _spec_to_drop(live) if drop else _spec_to_retain(live, needs_tag=in_broker and not tagged)
+    if change:
+        update = patch(reference_to(live), {"spec": change})
+        return Removing(writes=(update,), left=("the vhost's policy to be written",))
+
+    state = decide_child(topology.vhost(), children.marks, seen)
+    if in_broker and not live.deleting and not _may_delete(live, state, drop=drop, tagged=tagged):
+        return Removing(left=(f"{mention(topology.vhost())} to be declared: {state.message}",), linger=True)
+
+    if drop and live.deleting and broker.protected:
         protected = (
-            f"vhost {made.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the broker's administrator to"
-            " lift that, or set spec.deletionPolicy to Retain"
+            f"vhost {topology.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the broker's"
+            " administrator to lift that, or set spec.deletionPolicy to Retain"
         )
         return Removing(left=(protected,))
-    return removing
+
+    return decide_removal((VHOSTS,), children.marks, children.plane, seen)
 
 
-def _change(live: Child, *, drop: bool, needs_tag: bool) -> Mapping[str, object]:
-    """A child that is being deleted can only be changed to retain, which releases it."""
+def _recreate_to_delete(topology: Topology, seen: Seen) -> Removing:
+    """Creates a new Vhost for a vhost that has lost its child, because only the operator can delete a vhost."""
+    name_is_taken = seen.of(topology.vhost()) is not None
+    if name_is_taken or BROKER_VHOST in seen.unserved:
+        return Removing()
+    left = f"vhost {topology.vhost_name!r} to be removed from the broker"
+    return Removing(writes=(write(Act.CREATE, topology.new_vhost({}, "delete")),), left=(left,), linger=True)
+
+
+def _may_delete(live: Child, state: ChildState, *, drop: bool, tagged: bool) -> bool:
+    if drop:
+        return bool(live.metadata.finalizers)  # without its finalizer, the operator would leave the vhost
+    return tagged or state.ready  # the tag must reach the broker, or the next order would report a collision
+
+
+def _spec_to_drop(live: Child) -> dict[str, object]:
+    """Returns the fields to change so that deleting the Vhost deletes the vhost."""
+    if live.deleting or _policy_of(live) == "delete":
+        return {}  # a Vhost that is being deleted can only be changed to retain, which releases it
+    return {"deletionPolicy": "delete"}
+
+
+def _spec_to_retain(live: Child, *, needs_tag: bool) -> dict[str, object]:
+    """Returns the fields to change so that the vhost outlives the Vhost, with the tag by which an order knows it."""
     change: dict[str, object] = {}
-    policy, tags = "delete" if drop else "retain", live.spec.get("tags") or []
-    if live.spec.get("deletionPolicy", "delete") != policy and not (drop and live.deleting):
-        change["deletionPolicy"] = policy
-    if needs_tag and TAG not in tags and not (drop or live.deleting):
+    if _policy_of(live) != "retain":
+        change["deletionPolicy"] = "retain"
+    tags = live.spec.get("tags") or []
+    if needs_tag and TAG not in tags and not live.deleting:
         change["tags"] = [*tags, TAG]
     return change
+
+
+def _policy_of(vhost: Child) -> object:
+    return vhost.spec.get("deletionPolicy", "delete")

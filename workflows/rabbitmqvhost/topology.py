@@ -31,9 +31,12 @@ PERMISSIONS = Children(BROKER_PERMISSION, controller=_OPERATOR, optional=True)
 SECRETS = Children(SECRET)
 KINDS = (BROKER_VHOST, BROKER_USER, BROKER_PERMISSION)
 
-USER, PASSWORD, PERMISSION = "user-v", "password-v", "permission-v"
+# The name of a generation's child ends in one of these stems and the generation's number.
+USER = "user-v"
+PASSWORD = "password-v"  # noqa: S105
+PERMISSION = "permission-v"
 STRAY = "stray-v"
-"""The stem of a User and its Secret that exist only to be deleted, together with the broker's user."""
+"""The stem of a temporary User and its Secret. Deleting that User removes a user that had lost its child."""
 
 TAG = "c5c3-orders"
 """Tag of a vhost that an order has made. It stays with a retained vhost."""
@@ -41,9 +44,10 @@ TAG = "c5c3-orders"
 RIGHTS = {"configure": ".*", "write": ".*", "read": ".*"}
 
 MADE_FOR = "c5c3.io/order-uid"
-"""Annotation of a User. Another uid than the order's shows that it has come out of a backup."""
+"""Annotation of a User: the uid of the order that has created it. After a restore, the order has another uid."""
 
 _REFUSAL = re.compile(r"(?:Error|status code) 4(?!01)[0-9]{2}\b(?!.*vhost_or_user_not_found)")
+"""Matches a 4xx answer of the broker that a retry cannot change. A 401 and a missing vhost or user can pass."""
 
 
 def marks(order: OrderRef, uid: str) -> Marks:
@@ -52,7 +56,7 @@ def marks(order: OrderRef, uid: str) -> Marks:
 
 @dataclass(frozen=True)
 class Topology:
-    """Builds the children on the RabbitmqCluster with the name `cluster`."""
+    """Builds the names and manifests of one order's vhost, users and permissions. `cluster` names their broker."""
 
     children: Manifests
     cluster: str
@@ -65,7 +69,7 @@ class Topology:
         return f"{self.vhost_name}-v{number}"
 
     def generation_of(self, user_name: str) -> int:
-        """0 for a name that none of the order's users can have."""
+        """Returns the generation of the broker's user with this name, or 0 if the order never uses that name."""
         number = generation(user_name.rpartition("-v")[2])
         return number if user_name == self.user_name(number) else 0
 
@@ -73,17 +77,21 @@ class Topology:
         return self._child(BROKER_VHOST, "vhost", {"name": self.vhost_name, **spec})
 
     def new_vhost(self, limits: Mapping[str, int], policy: str = "retain") -> dict[str, Any]:
-        """It retains, so that deleting the child by hand drops no message. Only the teardown changes that."""
-        return self.vhost(deletionPolicy=policy, tags=[TAG], **({"limits": dict(limits)} if limits else {}))
+        """Returns the Vhost to create. It retains until the teardown, so deleting it by hand drops no message."""
+        spec: dict[str, object] = {"deletionPolicy": policy, "tags": [TAG]}
+        if limits:
+            spec["limits"] = dict(limits)
+        return self.vhost(**spec)
 
     def secret(self, number: int, stem: str = PASSWORD) -> dict[str, Any]:
-        """It is immutable, because the operator would send an edited password to the broker at once."""
+        """Returns a generation's Secret. It is immutable, because the operator would apply an edited password."""
         body = self.children.child(SECRET, f"{stem}{number}")
         body["metadata"]["labels"]["rabbitmq.com/topology-operator"] = "true"
         return {**body, "immutable": True}
 
     def user(self, number: int, stem: str = USER) -> dict[str, Any]:
-        secret = self.children.name(f"{PASSWORD if stem == USER else stem}{number}")
+        secret_stem = PASSWORD if stem == USER else stem
+        secret = self.children.name(f"{secret_stem}{number}")
         return self._child(BROKER_USER, f"{stem}{number}", {"importCredentialsSecret": {"name": secret}})
 
     def permission(self, number: int) -> dict[str, Any]:
@@ -98,25 +106,34 @@ class Topology:
 
 
 def cluster_of(child: Child) -> str:
+    """Returns the name of the RabbitmqCluster that this child refers to."""
     return str((child.spec.get("rabbitmqClusterReference") or {}).get("name", ""))
 
 
 def decide_child(wanted: Body, marks: Marks, seen: Seen, new: Body | None = None) -> ChildState:
-    """`new` is the manifest of a missing child, if it has fields that a stored one need not have."""
+    """Checks that a child exists as declared, and that the operator has declared it in the broker.
+
+    new  the manifest for creating a missing child, if it has fields that an existing one need not have
+    """
     state = decide_declared(wanted, marks, seen)
     if state.child is None and state.writes:
         return replace(state, writes=(write(Act.CREATE, new or wanted),))
-    return state_of(state.child) if state.ready and state.child else state
+    if state.ready and state.child is not None:
+        return state_of(state.child)
+    return state
 
 
 def state_of(child: Child) -> ChildState:
-    """Ready means only that the last request has succeeded. The operator reports outages and refusals alike."""
-    named, ready = mention(reference_to(child)), find(child.status.conditions, "Ready")
-    if ready is None or (ready.status == "True" and child.status.observed_generation != child.metadata.generation):
+    """Reads the operator's report on a child. READY means only that its last request to the broker has succeeded."""
+    named = mention(reference_to(child))
+    ready = find(child.status.conditions, "Ready")
+    is_outdated = child.status.observed_generation != child.metadata.generation
+    if ready is None or (ready.status == "True" and is_outdated):
         message = f"The topology operator has not declared {named} yet."
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     if ready.status == "True":
         return ChildState(phase=Phase.READY, child=child)
+    # The operator reports an outage and a refusal with the same reason, so its message has to tell them apart.
     phase = Phase.FAILED if _REFUSAL.search(ready.message) else Phase.WAITING
     return ChildState(
         phase=phase, message=f"The topology operator cannot declare {named}: {ready.message}", child=child

@@ -24,9 +24,9 @@ from workflows.reconcile.observed import reference_to
 from workflows.reconcile.times import parsed, rfc3339
 
 UNUSED_SINCE = "c5c3.io/unused-since"
-"""Annotation of the Permission of a kept user: empty while that has a connection, else the first time without."""
+"""Annotation of an old user's Permission: since when the user has no connection. It is empty while there is one."""
 _CHECKED = "c5c3.io/found-unused"
-"""The same time for a user that has never had a connection after its grace period, and so raises no alert."""
+"""Like `UNUSED_SINCE`, for a user that has had no connection since its grace period. Such a user raises no alert."""
 
 RECHECK = timedelta(minutes=10)
 """The time between the two empty lists after which a user is deleted. A client that reconnects is missing from one."""
@@ -36,7 +36,7 @@ _RECONNECT = timedelta(seconds=30)
 
 @dataclass(frozen=True, kw_only=True)
 class UserTerms(Terms):
-    """The order's terms, with the broker's answers. `limits` are those of a new vhost."""
+    """Adds the broker and its answers to what the order declares. `limits` are given to a new vhost."""
 
     topology: Topology
     bus: Bus
@@ -45,8 +45,8 @@ class UserTerms(Terms):
 
 
 @dataclass(frozen=True)
-class Replaced:
-    """The decision on a user whose grace period is over. `until` is the time of the next check."""
+class OldUser:
+    """Says whether a user whose grace period is over is kept. `until` is the time of its next check."""
 
     keep: bool
     until: datetime | None = None
@@ -55,6 +55,8 @@ class Replaced:
 
 @dataclass(frozen=True)
 class Users(Overlap):
+    """Applies the rules of `Overlap` to the users in a broker. A generation is a Secret, a User and a Permission."""
+
     kind = BROKER_USER
     stems = (USER, PASSWORD)
     id_key = "username"
@@ -81,107 +83,129 @@ class Users(Overlap):
 
     @property
     def declared(self) -> int:
-        """`rotate` records its request on the Vhost."""
-        return max(self.terms.declared, requested(self.terms.children.own(BROKER_VHOST, "vhost", self.seen)))
+        """Returns the lowest generation that the spec or `rotate` asks for. `rotate` records it on the Vhost."""
+        return max(self.terms.declared, requested(self._vhost))
 
     @property
     def revoked(self) -> int:
-        return revoked(self.terms.children.own(BROKER_VHOST, "vhost", self.seen))
+        return revoked(self._vhost)
 
     @property
     def highest_restored(self) -> int:
-        """A user that has come out of a backup may have been revoked since, so it is replaced at once."""
+        """Returns the highest generation whose User has come out of a backup, or 0."""
         made_for = {number: child.metadata.annotations.get(MADE_FOR) for number, child in self.credentials.items()}
         restored = [number for number, uid in made_for.items() if uid not in (None, self.seen.uid)]
         return max(restored, default=0)
 
     @property
     def due(self) -> bool:
+        # A restored user may have been revoked since the backup, so it is replaced at once.
         return super().due or self.highest_restored >= self.live
 
     @property
     def wanted(self) -> int:
-        """A number is skipped if the broker has a user of that name without a child."""
-        wanted, answers = super().wanted, self.terms.answers
-        taken = (
-            answers.permitted | answers.others | self.terms.children.generations(BROKER_USER, STRAY, self.seen).keys()
-        )
-        while wanted != self.live and (wanted in taken or wanted in self.credentials) and not self._is_begun(wanted):
+        """Returns the generation to work towards. It skips the numbers whose user name is taken."""
+        wanted = super().wanted
+        while wanted != self.live and self._is_taken(wanted):
             wanted += 1
         return wanted
 
     @property
-    def to_try(self) -> set[int]:
-        """The generations whose login counts: the live one, and the next once the operator has declared it."""
-        permission = self.permissions.get(self.wanted)
-        is_declared = permission is not None and state_of(permission).ready
-        return {self.live, self.wanted if is_declared else 0} - {0}
+    def logins_to_try(self) -> set[int]:
+        """Returns the generations to log in with: the live one, and the next once the operator has declared it."""
+        numbers = {self.live} if self.live else set()
+        wanted = self.wanted
+        permission = self.permissions.get(wanted)
+        if permission is not None and state_of(permission).ready:
+            numbers.add(wanted)
+        return numbers
 
     @property
-    def spared(self) -> frozenset[int]:
-        """After a restore, clients may use a later user than the children have. It stays until the next delivery."""
-        if not self.highest_restored or self.delivered > self.highest_restored:
+    def newer_than_backup(self) -> frozenset[int]:
+        """Returns the broker's users that were created after the backup from which the order was restored.
+
+        They have no children, but clients may use them. So they stay until the next generation is delivered.
+        """
+        restored = self.highest_restored
+        if not restored or self.delivered > restored:
             return frozenset()
-        return frozenset(
-            number
-            for number in self.terms.answers.permitted - self.credentials.keys()
-            if number > self.highest_restored
-        )
+        childless = self.terms.answers.permitted - self.credentials.keys()
+        return frozenset(number for number in childless if number > restored)
 
     def deserves_grace(self, number: int) -> bool:
-        """A restored user had been revoked if a later one exists."""
-        return super().deserves_grace(number) and not (number <= self.highest_restored and self.spared)
+        if number <= self.highest_restored and self.newer_than_backup:
+            return False  # a later user had replaced it, so it was valid again only because of the restore
+        return super().deserves_grace(number)
 
     def recovered(self) -> Self:
-        """Also ends a grace period that is over, unless its user is still the delivered one."""
+        """Like `Overlap.recovered`, but also forgets a previous generation whose grace period is over.
+
+        A user that is kept for its connections then no longer delays the next rotation.
+        """
         users = super().recovered()
         if users.previous and not users.in_grace and users.delivered != users.previous:
             return users._superseding(0, self.seen.now)
         return users
 
     def with_revocation_confirmed(self) -> Self:
-        """The broker's answer is the proof, because the operator may release a child without deleting its user."""
+        """Records a revocation only once the broker confirms it. The operator may release a User and keep its user."""
         answers = self.terms.answers
-        remain = any(number <= self.revoked for number in answers.permitted)
-        if remain or answers.silence or self.terms.bus.unavailable:
+        if answers.error or self.terms.bus.unavailable:
+            return self
+        if any(number <= self.revoked for number in answers.permitted):
             return self
         return super().with_revocation_confirmed()
 
     @cached_property
-    def replaced(self) -> dict[int, Replaced]:
-        """The decisions on the older users that are neither in their grace period nor delivered."""
+    def old_users(self) -> dict[int, OldUser]:
+        """Decides on each older generation that is neither in its grace period nor delivered."""
         return {
-            number: self._replaced(number)
+            number: self._decide_old_user(number)
             for number, child in self.credentials.items()
             if number < self.live and number not in (self.previous, self.delivered) and not child.deleting
         }
 
     def was_connected(self, number: int) -> bool:
-        """True if a replaced user with a Permission has had a connection after its grace period."""
+        """True if an old user has had a connection after its grace period. The user must have a Permission."""
         return number in self.terms.answers.connected or UNUSED_SINCE in self.permissions[number].metadata.annotations
 
-    def _is_begun(self, number: int) -> bool:
-        return number in self.credentials and not self.credentials[number].deleting
+    @property
+    def _vhost(self) -> Child | None:
+        return self.terms.children.own(BROKER_VHOST, "vhost", self.seen)
 
-    def _replaced(self, number: int) -> Replaced:
-        """A Permission that is lost has cut the user's connections off already."""
-        answers, now, permission = self.terms.answers, self.seen.now, self.permissions.get(number)
-        cut_off = number < self.declared <= self.live and not self.in_grace
-        if cut_off or number <= self.revoked or permission is None or permission.deleting:
-            return Replaced(keep=False)
-        if number in answers.connected:
+    def _is_taken(self, number: int) -> bool:
+        """True if a new generation cannot have this number, because an earlier or a foreign user has its name."""
+        if number in self.credentials:
+            return self.credentials[number].deleting  # otherwise this is the new generation itself
+        answers = self.terms.answers
+        if number in answers.permitted or number in answers.others:
+            return True
+        return number in self.terms.children.generations(BROKER_USER, STRAY, self.seen)
+
+    def _decide_old_user(self, number: int) -> OldUser:
+        permission = self.permissions.get(number)
+        if permission is None or permission.deleting:
+            return OldUser(keep=False)  # losing the Permission has closed its connections already
+        is_cut_off_by_spec = number < self.declared <= self.live and not self.in_grace
+        if is_cut_off_by_spec or number <= self.revoked:
+            return OldUser(keep=False)
+
+        now = self.seen.now
+        if number in self.terms.answers.connected:
             is_marked = permission.metadata.annotations.get(UNUSED_SINCE) == ""
             writes = () if is_marked else (annotate(reference_to(permission), UNUSED_SINCE, ""),)
-            return Replaced(keep=True, until=now + RECHECK, writes=writes)
-        whole = self.terms.bus.whole_since
-        if answers.silence or whole is None:
-            return Replaced(keep=True, until=now + RECHECK)
-        if now < whole + _RECONNECT:
-            return Replaced(keep=True, until=whole + _RECONNECT)
-        return self._unused(number, permission, whole)
+            return OldUser(keep=True, until=now + RECHECK, writes=writes)
 
-    def _unused(self, number: int, permission: Child, whole: datetime) -> Replaced:
-        """A user without a connection ends at the second check. All replicas have been ready since `whole`."""
+        # The list of connections proves nothing while a replica is down, or before its clients have reconnected.
+        all_ready_since = self.terms.bus.all_ready_since
+        if self.terms.answers.error or all_ready_since is None:
+            return OldUser(keep=True, until=now + RECHECK)
+        if now < all_ready_since + _RECONNECT:
+            return OldUser(keep=True, until=all_ready_since + _RECONNECT)
+        return self._decide_unused(number, permission, all_ready_since)
+
+    def _decide_unused(self, number: int, permission: Child, all_ready_since: datetime) -> OldUser:
+        """Ends a user without a connection at the second check that finds none."""
         now = self.seen.now
         if self.was_connected(number):
             key = UNUSED_SINCE
@@ -191,13 +215,12 @@ class Users(Overlap):
             pause = min(RECHECK, self.terms.schedule.grace_period)  # a short grace period asks for a quick end
             # A user that was replaced by hand, or has come out of a backup, may have leaked.
             if not pause or number < self.declared or number <= self.highest_restored:
-                return Replaced(keep=False)
+                return OldUser(keep=False)
 
         first_check = parsed(permission.metadata.annotations.get(key, ""))
-        if first_check is None or first_check < whole:
-            return Replaced(
-                keep=True, until=now + pause, writes=(annotate(reference_to(permission), key, rfc3339(now)),)
-            )
+        if first_check is None or first_check < all_ready_since:
+            record = annotate(reference_to(permission), key, rfc3339(now))
+            return OldUser(keep=True, until=now + pause, writes=(record,))
         if now < first_check + pause:
-            return Replaced(keep=True, until=first_check + pause)
-        return Replaced(keep=False)
+            return OldUser(keep=True, until=first_check + pause)
+        return OldUser(keep=False)

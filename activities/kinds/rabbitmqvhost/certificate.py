@@ -19,7 +19,7 @@ from workflows.rabbitmqvhost.delivery import CA
 
 @dataclass(frozen=True)
 class Certificate:
-    """Each field is empty if it is unknown, as with a certificate from Vault.
+    """Describes the broker's certificate. A field is empty if it is unknown, as with a certificate from Vault.
 
     chain      the broker's certificate and its intermediates, as PEM
     authority  its CA, as PEM
@@ -32,7 +32,7 @@ class Certificate:
 
 
 def certificate_in(own_secret: Object | None, clients_secret: Object | None) -> Certificate:
-    """The arguments are the Secrets of `secretName` and `caSecretName`."""
+    """Reads the certificate and its CA from the Secrets that `tls.secretName` and `tls.caSecretName` name."""
     own_ca = text_of(own_secret, CA)
     clients_ca = text_of(clients_secret, CA)
     pem = text_of(own_secret, "tls.crt")
@@ -42,8 +42,8 @@ def certificate_in(own_secret: Object | None, clients_secret: Object | None) -> 
 
     authority = own_ca
     if not _has_signed(own_ca, chain) and _has_signed(clients_ca, chain):
-        # The own one stays, because it may be the root above an intermediate in the other.
-        authority = "\n".join(each for each in (own_ca, clients_ca) if each)
+        # The CA beside the certificate stays too, because it may be the root above the clients' CA.
+        authority = "\n".join(filter(None, (own_ca, clients_ca)))
     return Certificate(chain=pem, authority=authority, names=_names(chain[0]))
 
 
@@ -55,7 +55,7 @@ def _parsed(pem: str) -> list[x509.Certificate]:
 
 
 def _has_signed(bundle: str, chain: list[x509.Certificate]) -> bool:
-    """Compares signatures, because a renewed CA usually keeps its name."""
+    """True if a CA in the bundle has signed a part of the chain. A renewed CA has the same name, but another key."""
     for issuer in _parsed(bundle):
         for certificate in chain:
             try:
@@ -67,7 +67,7 @@ def _has_signed(bundle: str, chain: list[x509.Certificate]) -> bool:
 
 
 def _names(certificate: x509.Certificate) -> tuple[str, ...]:
-    """As in OpenSSL, the common name counts only if there is no DNS name."""
+    """Returns the hosts that the certificate covers. As in OpenSSL, the common name counts only without a DNS name."""
     try:
         alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
@@ -75,8 +75,8 @@ def _names(certificate: x509.Certificate) -> tuple[str, ...]:
     except (ValueError, x509.DuplicateExtension):
         return ()
     hosts = alternatives.get_values_for_type(x509.DNSName)
-    addresses = [str(each) for each in alternatives.get_values_for_type(x509.IPAddress)]
+    addresses = [str(address) for address in alternatives.get_values_for_type(x509.IPAddress)]
     if hosts:
         return (*hosts, *addresses)
-    common = [str(each.value) for each in certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)]
+    common = [str(name.value) for name in certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)]
     return (*addresses, *common)

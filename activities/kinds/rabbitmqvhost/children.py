@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
@@ -18,9 +17,9 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, SECRET
 from workflows.api.meta import Meta
 from workflows.children.manifests import Manifests, generation
-from workflows.rabbitmqvhost import bus, topology
+from workflows.rabbitmqvhost import bus
 from workflows.rabbitmqvhost.bus import Answers
-from workflows.rabbitmqvhost.topology import Topology
+from workflows.rabbitmqvhost.topology import KINDS, Topology, cluster_of
 from workflows.reconcile.observed import Key, Seen
 
 D = TypeVar("D", bound=Decided)
@@ -30,22 +29,23 @@ _PAUSE_SECONDS = 0.4
 """The operator reports nothing when it has declared a child again, so the next login follows after a pause."""
 
 
-class _Outdated(Exception):
+class _AnswersOutdated(Exception):
     """A User or the Vhost has gone since the broker was asked."""
 
 
 async def projection_of(ctx: StepContext) -> Projection:
-    """A view that gives each new Secret its user's name and a password."""
+    """Returns a `Projection` that fills each new Secret with its user's name and a new password."""
     return await ctx.projection(fill=partial(_with_login, Topology(_manifests(ctx), "")))
 
 
 async def read(ctx: StepContext, projection: Projection) -> Topology:
-    """Reads the children. They cannot move, so the cluster that they name takes precedence over the plane's."""
+    """Reads the order's children into the projection, and returns the builder of their manifests."""
     children = _manifests(ctx)
-    await projection.list(children.plane.namespace, (*topology.KINDS, SECRET), contents=True)
+    await projection.list(children.plane.namespace, (*KINDS, SECRET), contents=True)
+    # A child cannot move to another broker, so the one that it names takes precedence over the plane's.
     for child in projection.seen.children.values():
-        if child.kind in topology.KINDS and ctx.marks.sweeps(child.kind, child.metadata):
-            return Topology(children, topology.cluster_of(child))
+        if child.kind in KINDS and ctx.marks.sweeps(child.kind, child.metadata):
+            return Topology(children, cluster_of(child))
     return Topology(children, bus.cluster_name(ctx.inputs.plane))
 
 
@@ -58,34 +58,45 @@ async def converge(
     """Asks the broker, decides and writes, and repeats that while the children change."""
     changed = False
     for _ in range(_MOST_ROUNDS):
-        before, answers = projection.seen.children, await ask()
-        known = set(before)
-        with suppress(_Outdated):
-            decision = await projection.drive(partial(_unless_outdated, known, partial(decide, answers)))
-            is_repairing = changed and answers.refused
-            changed = projection.seen.children != before
-            if ctx.guard is None or not (changed or is_repairing) or ctx.guard.left < rabbitmq.SECONDS:
-                return decision
-            await asyncio.sleep(_PAUSE_SECONDS if answers.refused else 0)
+        before = projection.seen.children
+        answers = await ask()
+        try:
+            decision = await _drive(projection, set(before), partial(decide, answers))
+        except _AnswersOutdated:
+            continue
+
+        # The round before has requested a repair that the broker does not show yet, so it gets one more round.
+        awaits_repair = changed and answers.needs_repair
+        changed = projection.seen.children != before
+        if ctx.guard is None or ctx.guard.left < rabbitmq.SECONDS:
+            return decision
+        if not changed and not awaits_repair:
+            return decision
+        await asyncio.sleep(_PAUSE_SECONDS if answers.needs_repair else 0)
     return decide(await ask(), projection.seen)
 
 
-def _unless_outdated(known: set[Key], decide: Callable[[Seen], D], seen: Seen) -> D:
-    """With earlier answers, a user that has just been deleted would look like a stray, and be made again."""
-    if any(key.kind in (BROKER_USER, BROKER_VHOST) for key in known - seen.children.keys()):
-        raise _Outdated
-    known.update(seen.children)
-    return decide(seen)
+async def _drive(projection: Projection, known: set[Key], decide: Callable[[Seen], D]) -> D:
+    """Drives the decision until a User or the Vhost disappears. `known` are the children when the broker was asked."""
+
+    def decide_unless_outdated(seen: Seen) -> D:
+        # With the old answers, a user that has just been deleted would look like a stray, and be created again.
+        if any(key.kind in (BROKER_USER, BROKER_VHOST) for key in known - seen.children.keys()):
+            raise _AnswersOutdated
+        known.update(seen.children)
+        return decide(seen)
+
+    return await projection.drive(decide_unless_outdated)
 
 
 def _manifests(ctx: StepContext) -> Manifests:
-    """Also without the plane, because the topology operator can still delete the children."""
-    absent = ControlPlane(metadata=Meta(name="", namespace=ctx.inputs.order.plane_namespace))
-    return Manifests(ctx.marks, ctx.inputs.plane or absent)
+    """Like `ctx.children`, but works without the plane too, because the operator can still delete the children."""
+    stand_in = ControlPlane(metadata=Meta(name="", namespace=ctx.inputs.order.plane_namespace))
+    return Manifests(ctx.marks, ctx.inputs.plane or stand_in)
 
 
-def _with_login(made: Topology, body: Object) -> Object:
+def _with_login(topology: Topology, body: Object) -> Object:
     if body["kind"] != SECRET:
         return body
     number = generation(body["metadata"]["name"].rpartition("-v")[2])
-    return with_values(body, {"username": made.user_name(number), "password": passwords.new()})
+    return with_values(body, {"username": topology.user_name(number), "password": passwords.new()})

@@ -10,21 +10,22 @@ from workflows.api.kinds import BROKER_USER, BROKER_VHOST
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import revoking_all
 from workflows.children.progress import Progress, of_removal
-from workflows.rabbitmqvhost import kind, topology
+from workflows.rabbitmqvhost import kind
+from workflows.rabbitmqvhost.topology import USER
 from workflows.reconcile.observed import Seen
 
 
 @implements(kind.CUT_OFF_USERS)
 async def cut_off_users(ctx: StepContext, lockout: Lockout) -> Progress:
-    """An undo does not wait for the broker. The order finishes the removal, because the Vhost has the request."""
+    """Records on the Vhost that all generations are revoked, and removes their users from the broker."""
     if lockout.undo:
-        return Progress()
+        return Progress()  # the order finishes the removal by itself, because the Vhost has the request
 
     def record_request(seen: Seen) -> Progress:
         vhost = ctx.children.own(BROKER_VHOST, "vhost", seen)
-        return Progress(writes=revoking_all(vhost, ctx.children.generations(BROKER_USER, topology.USER, seen)))
+        return Progress(writes=revoking_all(vhost, ctx.children.generations(BROKER_USER, USER, seen)))
 
     async with await children.projection_of(ctx) as projection:
-        made = await children.read(ctx, projection)
+        topology = await children.read(ctx, projection)
         await projection.drive(record_request)
-    return of_removal(f"users of vhost {made.vhost_name}", await remove_users(ctx))
+    return of_removal(f"users of vhost {topology.vhost_name}", await remove_users(ctx))

@@ -7,14 +7,15 @@ from collections.abc import Callable
 from functools import partial
 
 from activities.kinds.rabbitmqvhost import broker, children
-from activities.kinds.rabbitmqvhost.broker import Missing
+from activities.kinds.rabbitmqvhost.broker import NoBroker
+from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.orders.rabbitmqvhost import RabbitMQVhostSpec
 from workflows.children.removal import Removing, decide_removal
-from workflows.rabbitmqvhost import kind, reasons, removal, topology
+from workflows.rabbitmqvhost import kind, reasons, removal
 from workflows.rabbitmqvhost.bus import Answers
-from workflows.rabbitmqvhost.topology import Topology
+from workflows.rabbitmqvhost.topology import KINDS, PERMISSIONS, USERS, Topology
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.verdict import not_ready
 
@@ -26,10 +27,10 @@ _Decide = Callable[[Topology, Answers | None, Seen], Removing]
 
 @implements(kind.REMOVE_USERS)
 async def remove_users(ctx: StepContext) -> Removing:
-    def decide(made: Topology, answers: Answers | None, seen: Seen) -> Removing:
+    def decide(topology: Topology, answers: Answers | None, seen: Seen) -> Removing:
         if answers is None:
-            return decide_removal((topology.PERMISSIONS, topology.USERS), ctx.marks, ctx.inputs.plane, seen)
-        return removal.decide_users(made, (), answers, seen)
+            return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, seen)
+        return removal.decide_users(topology, (), answers, seen)
 
     return await _remove(ctx, decide)
 
@@ -44,27 +45,45 @@ async def remove_vhost(ctx: StepContext) -> Removing:
 async def _remove(ctx: StepContext, decide: _Decide) -> Removing:
     """Deletes only while the broker answers, unless nothing can make it answer again."""
     async with await children.projection_of(ctx) as projection:
-        made = await children.read(ctx, projection)
-        seen = projection.seen
-        names = sorted(key.name for key in seen.children if key.kind in topology.KINDS)
-        if seen.unserved.issuperset(topology.KINDS) or not (names or ctx.inputs.order.status.get("vhost")):
+        topology = await children.read(ctx, projection)
+        if _never_reached_broker(ctx, projection.seen):
             return Removing()
-        found = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, made.cluster)
-        if ctx.plane_is_gone or (isinstance(found, Missing) and found.gone):
-            if names and ctx.guard is not None:
-                text = "the plane or its broker is gone, so the removal from the broker is not checked: %s"
-                _log.warning(text, ", ".join(names), extra=ctx.log)
-            return await projection.drive(partial(decide, made, None))
-        if isinstance(found, Missing):
-            return _waiting(found.message)
-        if found.bus.unavailable:
-            return _waiting(found.bus.unavailable)
+        try:
+            rabbit = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, topology.cluster)
+        except NoBroker as error:
+            if error.gone or ctx.plane_is_gone:
+                return await _remove_unchecked(ctx, projection, topology, decide)
+            return _waiting(str(error))
+        if ctx.plane_is_gone:
+            return await _remove_unchecked(ctx, projection, topology, decide)
+        if rabbit.bus.unavailable:
+            return _waiting(rabbit.bus.unavailable)
+
+        def decide_if_answered(answers: Answers, seen: Seen) -> Removing:
+            return _waiting(answers.error) if answers.error else decide(topology, answers, seen)
+
         return await children.converge(
-            ctx,
-            projection,
-            lambda: found.look(made, projection.seen),
-            lambda answers, seen: _waiting(answers.silence) if answers.silence else decide(made, answers, seen),
+            ctx, projection, lambda: rabbit.ask(topology, projection.seen), decide_if_answered
         )
+
+
+async def _remove_unchecked(ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide) -> Removing:
+    names = _child_names(projection.seen)
+    if names and ctx.guard is not None:
+        text = "the plane or its broker is gone, so the removal from the broker is not checked: %s"
+        _log.warning(text, ", ".join(names), extra=ctx.log)
+    return await projection.drive(partial(decide, topology, None))
+
+
+def _never_reached_broker(ctx: StepContext, seen: Seen) -> bool:
+    """True if the topology operator is not installed, or the order has neither a child nor a vhost in its status."""
+    if seen.unserved.issuperset(KINDS):
+        return True
+    return not _child_names(seen) and not ctx.inputs.order.status.get("vhost")
+
+
+def _child_names(seen: Seen) -> list[str]:
+    return sorted(key.name for key in seen.children if key.kind in KINDS)
 
 
 def _waiting(cause: str) -> Removing:

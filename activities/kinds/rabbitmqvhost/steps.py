@@ -8,7 +8,7 @@ from activities.delivery import stores
 from activities.delivery.backup import deliver, read_value
 from activities.delivery.rotation import request_generation
 from activities.kinds.rabbitmqvhost import broker, children
-from activities.kinds.rabbitmqvhost.broker import Broker, Missing
+from activities.kinds.rabbitmqvhost.broker import Broker, NoBroker
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
@@ -17,13 +17,13 @@ from workflows.api.orders.rabbitmqvhost import RabbitMQVhostSpec, users_in
 from workflows.children.removal import decide_removal
 from workflows.delivery.backup import DELIVERY_READY
 from workflows.delivery.secret import delivered_reference
-from workflows.rabbitmqvhost import bus, delivery, kind, provision, reasons, topology
+from workflows.rabbitmqvhost import bus, delivery, kind, provision, reasons
 from workflows.rabbitmqvhost.bus import Answers
-from workflows.rabbitmqvhost.topology import Topology
+from workflows.rabbitmqvhost.topology import PASSWORD, PERMISSIONS, USERS, VHOSTS, Topology, cluster_of
 from workflows.rabbitmqvhost.users import Users, UserTerms
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen, child_of
-from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
+from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 
 @implements(kind.PROVISION)
@@ -32,46 +32,50 @@ async def provision_vhost(ctx: StepContext) -> Decision:
     if ctx.options.backup:
         await stores.attend(ctx, ctx.plane.namespace)
     async with await children.projection_of(ctx) as projection:
-        made = await children.read(ctx, projection)
-        found = await broker.find(ctx.management, ctx.plane.namespace, made.cluster)
-        if isinstance(found, Missing):
-            if found.gone and made.cluster != bus.cluster_name(ctx.plane):
-                return await _leave(ctx, projection, found)
-            return Decision(verdict=not_ready(reasons.VHOST_READY, found.reason, found.message))
-        is_new = not ctx.inputs.order.status.get("passwordGeneration")
-        # An order that has users goes on, because the older ones still have to end.
-        if is_new and (cause := found.unsupported(tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, found.bus))):
-            return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NOT_SUPPORTED, cause))
-        if is_new and ctx.options.backup and (fault := await stores.store_fault(ctx, ctx.plane.namespace)):
-            return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.STORE_NOT_READY, fault))
+        topology = await children.read(ctx, projection)
+        try:
+            rabbit = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
+        except NoBroker as error:
+            if error.gone and topology.cluster != bus.cluster_name(ctx.plane):
+                return await _move_to_new_broker(ctx, projection, str(error))
+            return Decision(verdict=not_ready(reasons.VHOST_READY, error.reason, str(error)))
+        if refusal := await _check_new_order(ctx, rabbit):
+            return refusal
         await ctx.record_cluster()
-        await projection.get_missing(made.vhost(), delivered_reference(ctx.inputs.ref))
-        return await _provision(ctx, projection, made, found)
+        await projection.get_missing(topology.vhost(), delivered_reference(ctx.inputs.ref))
+        return await _provision(ctx, projection, topology, rabbit)
 
 
 @implements(kind.DELIVER)
 async def deliver_vhost(ctx: StepContext) -> Decision:
     """Delivers the live generation, with the address that the order's cluster reaches."""
-    made = await _topology(ctx)
-    found = await broker.find(ctx.management, ctx.plane.namespace, made.cluster)
-    if isinstance(found, Missing):
-        return Decision(verdict=not_ready(DELIVERY_READY, found.reason, found.message))
-    if isinstance(to := delivery.address(ctx.inputs.ref, ctx.plane, found.bus), Verdict):
-        return Decision(verdict=to)
-    tls = delivery.has_tls(ctx.inputs.ref, ctx.plane, found.bus)
-    if tls and found.lacks:  # a delivery would take the CA out of a working Secret
-        return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, found.lacks))
+    ref = ctx.inputs.ref
+    topology = await _read_topology(ctx)
+    try:
+        rabbit = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
+    except NoBroker as error:
+        return Decision(verdict=not_ready(DELIVERY_READY, error.reason, str(error)))
+    to = delivery.address(ref, ctx.plane, rabbit.bus)
+    if to is None:
+        return Decision(verdict=delivery.no_address(ref, ctx.plane, rabbit.bus))
+    tls = delivery.has_tls(ref, ctx.plane, rabbit.bus)
+    if tls and rabbit.missing_secret:  # a delivery would take the CA out of a working Secret
+        return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, rabbit.missing_secret))
+
     number = users_in(ctx.inputs.order.status).generation or 0
-    if not (password := await read_value(ctx, ctx.children, f"{topology.PASSWORD}{number}", "password")):
+    password = await read_value(ctx, ctx.children, f"{PASSWORD}{number}", "password")
+    if not password:
         message = f"The password of generation {number} is lost; the next generation is delivered."
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_PASSWORD, message, REFRESH_SECONDS))
-    values = delivery.values(to, made.vhost_name, made.user_name(number), password, tls=tls)
-    authority = found.certificate.authority
-    additional = {delivery.CA: authority} if tls and authority else {}
+
+    values = delivery.values(to, topology.vhost_name, topology.user_name(number), password, tls=tls)
+    additional = {}
+    if tls and rabbit.certificate.authority:
+        additional[delivery.CA] = rabbit.certificate.authority
     decision = await deliver(ctx, delivery.LAYOUT, values, additional)
     if not decision.verdict.status:
         return decision
-    verdict = delivery.checked(decision.verdict, ctx.inputs.ref, to, found.bus, tls=tls)
+    verdict = delivery.check_certificate(decision.verdict, ref, to, rabbit.bus, tls=tls)
     return replace(decision, verdict=verdict, fields={**decision.fields, "host": to.host, "port": to.port})
 
 
@@ -81,31 +85,44 @@ async def request_vhost_user(ctx: StepContext, generation: int) -> None:
     await request_generation(ctx, BROKER_VHOST, "vhost", generation + 1, revoked)
 
 
-async def _provision(ctx: StepContext, projection: Projection, made: Topology, found: Broker) -> Decision:
+async def _check_new_order(ctx: StepContext, rabbit: Broker) -> Decision | None:
+    """Creates nothing for an order whose first password could not be used or backed up."""
+    if ctx.inputs.order.status.get("passwordGeneration"):
+        return None  # an order that has users goes on, because the older ones still have to end
+    if cause := rabbit.unsupported(tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, rabbit.bus)):
+        return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NOT_SUPPORTED, cause))
+    if not ctx.options.backup:
+        return None
+    if fault := await stores.store_fault(ctx, ctx.plane.namespace):
+        return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.STORE_NOT_READY, fault))
+    return None
+
+
+async def _provision(ctx: StepContext, projection: Projection, topology: Topology, rabbit: Broker) -> Decision:
     order = ctx.inputs.order
-    spec, status = RabbitMQVhostSpec.model_validate(order.spec), users_in(order.status)
+    spec = RabbitMQVhostSpec.model_validate(order.spec)
+    status = users_in(order.status)
+    tls = delivery.has_tls(ctx.inputs.ref, ctx.plane, rabbit.bus)
     terms = UserTerms(
         children=ctx.children,
         delivered=delivered_reference(ctx.inputs.ref),
         schedule=spec.rotation,
         declared=spec.password_generation,
         paused=bool(order.paused),
-        topology=made,
-        bus=found.bus,
+        topology=topology,
+        bus=rabbit.bus,
         limits=dict(ctx.options.vhost_limits),
     )
-
-    tls = delivery.has_tls(ctx.inputs.ref, ctx.plane, found.bus)
 
     def users(answers: Answers) -> Users:
         return Users(replace(terms, answers=answers), status, projection.seen).recovered()
 
     async def ask() -> Answers:
-        """The login follows the list of connections, which would otherwise contain it."""
-        answers = await found.look(made, projection.seen, lambda answers: users(answers).wanted)
+        answers = await rabbit.ask(topology, projection.seen, lambda answers: users(answers).wanted)
         wanted = users(answers).wanted
-        await projection.get_missing(made.secret(wanted), made.user(wanted), made.permission(wanted))
-        return replace(answers, logins=await found.logins(ctx, made, users(answers).to_try, tls=tls))
+        await projection.get_missing(topology.secret(wanted), topology.user(wanted), topology.permission(wanted))
+        # The logins come last, or the list of connections would contain them.
+        return replace(answers, logins=await rabbit.logins(ctx, topology, users(answers).logins_to_try, tls=tls))
 
     def decide(answers: Answers, seen: Seen) -> Decision:
         return provision.decide(replace(terms, answers=answers), status, seen, retains=spec.deletion_policy != "Delete")
@@ -113,16 +130,17 @@ async def _provision(ctx: StepContext, projection: Projection, made: Topology, f
     return await children.converge(ctx, projection, ask, decide)
 
 
-async def _leave(ctx: StepContext, projection: Projection, former: Missing) -> Decision:
-    """The plane names another RabbitmqCluster now. The children for the former are deleted and made again."""
-    declared = (topology.PERMISSIONS, topology.USERS, topology.VHOSTS)
+async def _move_to_new_broker(ctx: StepContext, projection: Projection, cause: str) -> Decision:
+    """Deletes the children of a RabbitmqCluster that is gone, so that they are made again for the plane's new one."""
+    declared = (PERMISSIONS, USERS, VHOSTS)
     removing = await projection.drive(lambda seen: decide_removal(declared, ctx.marks, ctx.plane, seen))
-    message = f"{former.message} The vhost is made again on {bus.cluster_name(ctx.plane)}, without its messages."
+    message = f"{cause} The vhost is made again on {bus.cluster_name(ctx.plane)}, without its messages."
     return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_VHOST, message), writes=removing.writes)
 
 
-async def _topology(ctx: StepContext) -> Topology:
+async def _read_topology(ctx: StepContext) -> Topology:
+    """Like `children.read`, but reads only the Vhost to find the order's RabbitmqCluster."""
     raw = await ctx.management.get(BROKER_VHOST, ctx.plane.namespace, ctx.children.name("vhost"))
-    return Topology(
-        ctx.children, topology.cluster_of(child_of(BROKER_VHOST, raw)) if raw else bus.cluster_name(ctx.plane)
-    )
+    if raw is None:
+        return Topology(ctx.children, bus.cluster_name(ctx.plane))
+    return Topology(ctx.children, cluster_of(child_of(BROKER_VHOST, raw)))

@@ -80,7 +80,7 @@ def test_names_labels_and_keys_follow_from_the_order():
     ],
 )
 def test_the_address_is_one_that_the_orders_cluster_reaches(order, endpoint, expected):
-    found = delivery.address(order, plane(endpoint), bus())
+    found = delivery.address(order, plane(endpoint), bus()) or delivery.no_address(order, plane(endpoint), bus())
     assert getattr(found, "reason", str(found)) == expected
 
 

@@ -28,9 +28,10 @@ async def checks(management: Cluster, plane: ControlPlane, orders: Sequence[Orde
     on_node = f"kubectl -n {plane.namespace} exec {name}-server-0 -- rabbitmq-diagnostics check_alarms"
     unchecked = f"{plane.key}: its broker was not checked for an alarm"
 
-    located = await broker.find(management, plane.namespace, name)
-    if isinstance(located, broker.Missing):
-        return [skip(AREA, f"{unchecked}: {located.message}")]
+    try:
+        located = await broker.find(management, plane.namespace, name)
+    except broker.NoBroker as error:
+        return [skip(AREA, f"{unchecked}: {error}")]
     if _is_service(located.bus.management_url) and "KUBERNETES_SERVICE_HOST" not in os.environ:
         # Outside the cluster the name may lead to another server, which would receive the administrator's password.
         return [skip(AREA, f"{unchecked}, because only pods reach it. To check it: {on_node}")]

@@ -1,0 +1,109 @@
+"""Checks that the users of a vhost can log in, and has the topology operator declare again what the broker has lost.
+
+A Ready child shows only that the operator's last request succeeded, and the broker may have lost its data since. So a
+generation counts only if its login opens the vhost. After a refused login, an annotation makes the operator declare the
+missing part again, with the same password.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from workflows.api.child import Child
+from workflows.api.kinds import BROKER_VHOST
+from workflows.rabbitmqvhost import reasons
+from workflows.rabbitmqvhost.bus import LoginState
+from workflows.rabbitmqvhost.users import Users
+from workflows.reconcile.decision import Write, patch
+from workflows.reconcile.observed import Body, Seen, reference_to
+from workflows.reconcile.times import parsed, rfc3339
+
+_REDECLARED = "c5c3.io/redeclared"
+"""Annotation of a child: when the operator was last made to declare it again."""
+_LOST = "c5c3.io/vhost-lost"
+"""Annotation of the Vhost: when the broker was found without it."""
+
+_REDECLARE_PAUSE = timedelta(seconds=30)
+
+
+@dataclass(frozen=True)
+class Obstacle:
+    """Keeps the vhost or a user from working. It has the reason and message to report, and the writes that may help."""
+
+    reason: str
+    message: str
+    writes: tuple[Write, ...] = ()
+
+
+def check_login(users: Users, number: int) -> Obstacle | None:
+    """Returns None if this generation's login has opened the vhost, and its permission is complete."""
+    topology = users.terms.topology
+    answers = users.terms.answers
+    name = topology.user_name(number)
+    login = answers.logins.get(number)
+    if login is None:
+        return Obstacle(reasons.WAITING_FOR_BROKER, f"The login of user {name!r} is about to be tried.")
+
+    match login.state:
+        case LoginState.OPEN if number in answers.narrowed:
+            message = (
+                f"The permission of user {name!r} in vhost {topology.vhost_name!r} was narrowed in the broker, and is"
+                " being declared again."
+            )
+            return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(topology.permission(number), users.seen))
+        case LoginState.OPEN:
+            return None
+        case LoginState.UNKNOWN:
+            return Obstacle(reasons.WAITING_FOR_BROKER, login.message)
+        case LoginState.UNSUPPORTED:
+            return Obstacle(reasons.NOT_SUPPORTED, login.message)
+        case LoginState.NO_USER:
+            lost = topology.user(number)
+        case LoginState.NO_VHOST:
+            lost = topology.vhost()
+        case LoginState.NO_PERMISSION:
+            lost = topology.permission(number)
+    message = (
+        f"User {name!r} cannot open vhost {topology.vhost_name!r}, and is being declared again. RabbitMQ:"
+        f" {login.message}"
+    )
+    return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(lost, users.seen))
+
+
+def broken_older_users(users: Users, kept: set[int]) -> list[int]:
+    """Returns the older generations that clients may still use, and whose permission the broker has lost or narrowed.
+
+    The list of permissions decides, because a login would count as a connection and keep the user.
+    """
+    answers = users.terms.answers
+    if answers.error:
+        return []
+    intact = answers.permitted - answers.narrowed
+    older = [number for number in sorted(kept - intact) if number < users.live]
+    return [number for number in older if not users.ended(number) and users.has_secret(number)]
+
+
+def redeclare_user(users: Users, number: int) -> tuple[Write, ...]:
+    topology = users.terms.topology
+    return (*_redeclare(topology.user(number), users.seen), *_redeclare(topology.permission(number), users.seen))
+
+
+def lost_at(vhost: Child | None) -> datetime | None:
+    """Returns when the broker was last found without this vhost, or None if that has never happened."""
+    return parsed(vhost.metadata.annotations.get(_LOST, "")) if vhost else None
+
+
+def _redeclare(body: Body, seen: Seen) -> tuple[Write, ...]:
+    """Changes an annotation of the child, so that the operator declares it again. A pause follows each change."""
+    live = seen.of(body)
+    if live is None:
+        return ()
+    last = parsed(live.metadata.annotations.get(_REDECLARED, ""))
+    if last is not None and seen.now - last < _REDECLARE_PAUSE:
+        return ()
+    annotations = {_REDECLARED: rfc3339(seen.now)}
+    if live.kind == BROKER_VHOST:
+        annotations[_LOST] = rfc3339(seen.now)
+    change = {"metadata": {"annotations": annotations}}
+    return (patch(reference_to(live), change, log="the broker has lost it, so it is declared again"),)
