@@ -1,4 +1,4 @@
-"""Questions to a RabbitMQ broker: an AMQP login, and GETs of its management API. Nothing here changes the broker.
+"""Logs in to a RabbitMQ broker over AMQP, and reads its management API. Nothing here changes the broker.
 
 No error of this module contains a password.
 """
@@ -50,7 +50,7 @@ class Refused(Exception):
 
 @dataclass(frozen=True)
 class Trust:
-    """How the broker's certificate is verified.
+    """Says how the broker's certificate is verified.
 
     certificates  the trusted ones, as PEM
     server_name   the name for which the certificate has to be valid; empty for the host that is connected to
@@ -61,13 +61,13 @@ class Trust:
 
     @property
     def ascii(self) -> str:
-        """`ssl` refuses other characters, which the comments in a bundle may have."""
+        """Returns the certificates without non-ASCII characters. Comments may have them, and `ssl` refuses them."""
         return self.certificates.encode("ascii", "ignore").decode()
 
 
 @lru_cache(maxsize=16)
 def _trusting(certificates: str) -> ssl.SSLContext:
-    """The system's authorities and these certificates, which need not be roots."""
+    """Returns a TLS context that trusts the system's authorities and these certificates, which need not be roots."""
     context = ssl.create_default_context()
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if certificates:
@@ -76,7 +76,7 @@ def _trusting(certificates: str) -> ssl.SSLContext:
 
 
 def _refusal_of_tls(error: BaseException) -> NoAnswer | None:
-    """aiohttp wraps the errors of `ssl`, so the causes are searched too."""
+    """Translates a failed TLS handshake, which may be any cause of this error. Returns None for other errors."""
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, ssl.SSLCertVerificationError) and hasattr(cause, "verify_message"):
@@ -111,14 +111,14 @@ async def log_in(to: Address, vhost: str, user: str, password: str, trust: Trust
         async with asyncio.timeout(SECONDS):
             await asyncio.to_thread(open_and_close)
     except amqp.AMQPError as error:
-        if error.reply_code in (403, 530):
+        if error.reply_code in (403, 530):  # ACCESS_REFUSED, NOT_ALLOWED
             raise Refused(error.reply_code, str(error.reply_text)) from None
         if "appropriate auth mechanism" in str(error):  # the client's own error, which has no code
             raise TakesNoPassword(str(error)) from None
         raise NoAnswer(str(error)) from None
     except (OSError, ValueError) as error:
-        words = getattr(error, "strerror", "") or str(error) or type(error).__name__
-        raise _refusal_of_tls(error) or NoAnswer(words) from None
+        message = getattr(error, "strerror", "") or str(error) or type(error).__name__
+        raise _refusal_of_tls(error) or NoAnswer(message) from None
 
 
 class Management:
@@ -131,7 +131,7 @@ class Management:
         self._server_name = name
 
     async def get(self, *path: str, columns: str) -> Any:
-        """The document below /api, or None if the broker has no such object. Raises NoAnswer."""
+        """Returns the document at this path below /api, or None if the broker has no such object. Raises `NoAnswer`."""
         url = f"{self._url}/api/{'/'.join(quote(part, safe='') for part in path)}?disable_stats=true&columns={columns}"
         try:
             async with self._session.get(
@@ -169,7 +169,7 @@ class Management:
 
 @asynccontextmanager
 async def management(url: str, user: str, password: str, trust: Trust) -> AsyncIterator[Management]:
-    """Proxy variables are ignored, because the broker is inside the cluster."""
+    """Opens a session with the management API. It ignores proxy variables, because the broker is in the cluster."""
     tls: ssl.SSLContext | bool = True
     server_name = None
     if url.startswith("https:"):

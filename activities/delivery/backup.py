@@ -31,26 +31,31 @@ def with_values(body: Object, values: Values) -> Object:
 
 
 def with_password(body: Object) -> Object:
-    """Adds a new password to a Secret's body just before the write."""
+    """Adds a new password to the manifest of a Secret, just before the write. Other manifests stay as they are."""
     return with_values(body, {"password": passwords.new()}) if body["kind"] == SECRET else body
 
 
 def text_of(secret: Object | None, key: str) -> str:
-    """Empty if the value is missing or not UTF-8. The decoder's error would contain the value."""
-    try:
-        return b64decode(((secret or {}).get("data") or {}).get(key) or "").decode()
-    except UnicodeDecodeError:
+    """Returns one value of a Secret as text. It is empty if the value is missing or not UTF-8."""
+    if secret is None:
         return ""
+    data = secret.get("data") or {}
+    try:
+        return b64decode(data.get(key) or "").decode()
+    except UnicodeDecodeError:
+        return ""  # it is not raised, because the error would contain the value
 
 
 async def read_value(ctx: StepContext, children: Manifests, suffix: str, key: str) -> str:
-    """A value of a child Secret; empty if that is missing or foreign."""
+    """Reads one value of a child Secret. Returns an empty string if the Secret is missing or foreign."""
     raw = await ctx.management.get(SECRET, children.plane.namespace, children.name(suffix))
-    return text_of(raw, key) if raw and children.marks.own(Meta.model_validate(raw["metadata"])) else ""
+    if raw is None or not children.marks.own(Meta.model_validate(raw["metadata"])):
+        return ""
+    return text_of(raw, key)
 
 
 async def unwritable(ctx: StepContext, delivery: backup.Delivery, seen: Seen) -> str:
-    """The API server's refusal of a dry run that changes the delivery's Secrets, as for an immutable one; or empty."""
+    """Tries a change of the delivery's Secrets as a dry run. Returns why it would fail, or an empty string."""
     change = with_values({}, {delivery.layout.digest_key: "dry run"})
     for cluster, body in ((ctx.management, delivery.source), (ctx.home, delivery.delivered)):
         live = seen.of(body)
@@ -87,6 +92,7 @@ async def deliver(ctx: StepContext, layout: backup.Layout, values: Values, addit
     async with await ctx.projection(fill=fill) as projection:
         await projection.get(*delivery.objects)
         is_released = store.is_released(projection.seen.of(delivery.push()))
+        # The delivery would make the PushSecret hold the store again, and the store could never go.
         if is_released and await stores.is_being_deleted(ctx, ctx.plane.namespace):
             fault = await stores.store_fault(ctx, ctx.plane.namespace)
             return Decision(verdict=not_ready(backup.DELIVERY_READY, backup.BACKUP_NOT_SYNCED, fault))

@@ -26,16 +26,16 @@ from workflows.reconcile.observed import Body, Key, Seen, child_of
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 _AT_ONCE = 8
-"""Namespaces that are visited side by side."""
+"""How many namespaces are written side by side."""
 _RESERVE_SECONDS = 5.0
 """No visit begins this close to the step's deadline."""
 _MOST_NAMED = 3
-"""Namespaces whose error the message quotes."""
+"""How many errors the message quotes."""
 
 
 @dataclass(frozen=True)
 class Unwritten:
-    """The stores that are still missing. They turn no condition False, because an order that needs one reports it.
+    """Describes the stores that are still missing. The plane stays Ready; an order that needs one reports it.
 
     writes  a write for each namespace that was not visited, so that a read-only check finds a reconciliation due
     """
@@ -45,14 +45,14 @@ class Unwritten:
     writes: tuple[Write, ...] = ()
 
     def added_to(self, decision: Decision) -> Decision:
-        """The step's decision, with these writes and the earlier of both requeues."""
+        """Returns the step's decision with these writes added, and with the earlier of both requeues."""
         delays = filter(None, (decision.verdict.requeue_after, self.requeue_after))
         verdict = decision.verdict.model_copy(update={"requeue_after": min(delays, default=None)})
         return replace(decision, verdict=verdict, writes=decision.writes + self.writes)
 
 
 async def with_allowed_namespaces(ctx: StepContext) -> ControlPlane:
-    """The step's plane with all its `allowedNamespaces`. No input has them, because inputs are stored in histories."""
+    """Reads the plane again to get its `allowedNamespaces`. A step's input omits them, to keep histories small."""
     meta = ctx.plane.metadata
     raw = await ctx.management.reads.since_scheduled(CONTROL_PLANE, meta.namespace, meta.name)
     return narrowed(ctx.plane, (), allowed_namespaces(raw["spec"]) if raw else ())
@@ -80,7 +80,7 @@ async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> Unwritten:
 
 
 async def _due(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
-    """The objects that are missing, or are the plane's own and differ from their manifest."""
+    """Returns the objects that are missing, or are the plane's own and differ from their manifest."""
     due = {Key.of(body): body for body in wanted}
     marks = ctx.marks
     for kind, name in dict.fromkeys((key.kind, key.name) for key in due):
@@ -97,7 +97,7 @@ async def _due(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
 
 
 async def _visit(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Body]]) -> dict[str, str]:
-    """Removes each visited namespace from `pending`. Returns the errors by namespace."""
+    """Writes namespaces until the deadline is near, and removes them from `pending`. Returns their errors."""
     errors = {}
     # In a fixed order, many namespaces that refuse their store would use up every step before the later ones.
     queue = random.sample(list(pending), len(pending))
@@ -118,14 +118,14 @@ async def _visit(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Bo
 
 
 async def _write_store(ctx: StepContext, bodies: Sequence[Body]) -> None:
-    """Reads the objects again, because a foreign one may have appeared since the list."""
+    """Writes the objects of one namespace. It reads them first, because a foreign one may have appeared meanwhile."""
     async with await ctx.projection() as projection:
         await projection.get(*bodies)
         await projection.drive(partial(_decide_store, ctx, bodies))
 
 
 def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Seen) -> Removing:
-    """Objects of the bootstrap or of another plane are left as they are."""
+    """Returns the writes for these objects. Those of the bootstrap or of another plane are left as they are."""
     return Removing(writes=writes_of([decide_declared(body, ctx.marks, seen) for body in bodies]))
 
 

@@ -26,7 +26,7 @@ from workflows.reconcile.observed import Seen, child_of, reference
 
 
 async def store_fault(ctx: StepContext, namespace: str) -> str:
-    """Why the plane's store cannot be used in this namespace; empty if it is ready."""
+    """Returns why the plane's store cannot be used in this namespace, or an empty string if it is ready."""
     ref = ctx.plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
@@ -72,7 +72,7 @@ async def attend(ctx: StepContext, namespace: str) -> None:
 
 
 async def _read(ctx: StepContext, namespace: str) -> Child | None:
-    """The calls of one step share a request."""
+    """Reads the plane's store. Steps that run at about the same time share the request."""
     ref = ctx.plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
@@ -95,22 +95,25 @@ async def _release(ctx: StepContext, namespace: str) -> None:
 
     def decide(seen: Seen) -> Removing:
         push = seen.of(body)
-        return Removing(writes=release(push) if push and ctx.marks.own(push.metadata) else ())
+        if push is None or not ctx.marks.own(push.metadata):
+            return Removing()
+        return Removing(writes=release(push))
 
     async with await ctx.projection() as projection:
         await projection.get(body)
-        if (await projection.drive(decide)).writes:
-            ctx.retries.due = True
+        decision = await projection.drive(decide)
+        if decision.writes:
+            ctx.note_skipped_write()
 
 
 async def _wake(ctx: StepContext, store: Child) -> None:
-    """All orders that wait for the store share its annotations, so one of them writes."""
+    """Makes External Secrets check a failing store again. Of all orders that wait for it, the first one writes."""
     seen = (await ctx.projection()).seen
     if EXTERNAL_SECRETS.is_retried(store, seen.now):
         ctx.retries.going_on = True
     for due in EXTERNAL_SECRETS.wake(store, seen, removing=False):
         if ctx.guard is None:
-            ctx.retries.due = True
+            ctx.note_skipped_write()
             continue
         await ctx.guard.check()
         meta = {**due.body["metadata"], "resourceVersion": store.metadata.resource_version}
@@ -120,15 +123,18 @@ async def _wake(ctx: StepContext, store: Child) -> None:
 
 @implements(PUSHES)
 async def find_stranded(ctx: StepContext, projection: Projection) -> None:
-    """Marks the PushSecrets whose data can no longer be deleted. Without the plane there is no later check."""
-    last = ctx.plane_is_gone
+    """Marks the order's deleted PushSecrets whose copy in OpenBao can no longer be deleted."""
+    last = ctx.plane_is_gone  # no later check follows, so the store gets no time to come back
     for push in overdue_pushes(ctx.marks, projection.seen, timedelta() if last else STORE_GRACE):
         if await is_stranded(ctx.management, push, last=last):
             projection.mark_stranded(push)
 
 
 async def is_stranded(cluster: Cluster, push: Child, *, last: bool = False) -> bool:
-    """`last` is True for the final check, in which a store in a terminating namespace counts as gone."""
+    """True if the PushSecret can never delete its copy, because its store is gone or can never work again.
+
+    last  this is the final check, so any store in a terminating namespace counts as gone
+    """
     namespace = push.metadata.namespace
     for ref in push.spec.get("secretStoreRefs") or ():
         kind = STORE_KINDS.get(ref.get("kind") or SECRET_STORE.kind)
@@ -137,12 +143,12 @@ async def is_stranded(cluster: Cluster, push: Child, *, last: bool = False) -> b
         if await cluster.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]) is not None:
             # The store exists, but its missing credentials cannot be re-created in a terminating namespace.
             ready = find(push.status.conditions, "Ready")
-            missing = ready is not None and ready.status != "True" and "not found" in ready.message
-            return (last or missing) and await _terminating(cluster, namespace)
+            lacks_credentials = ready is not None and ready.status != "True" and "not found" in ready.message
+            return (last or lacks_credentials) and await _terminating(cluster, namespace)
     return True
 
 
 async def _terminating(cluster: Cluster, namespace: str) -> bool:
     """True if the namespace is being deleted, so that nothing can be created in it."""
-    found = await namespaces.read(cluster, namespace)
-    return found is not None and "deletionTimestamp" in found["metadata"]
+    raw = await namespaces.read(cluster, namespace)
+    return raw is not None and "deletionTimestamp" in raw["metadata"]

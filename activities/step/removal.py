@@ -83,6 +83,7 @@ async def release_claims(ctx: StepContext) -> Removing:
 
 async def _delete(ctx: StepContext, stage: Delete, functions: Functions) -> Removing:
     inputs = ctx.inputs
+    # The controllers may have been uninstalled together with the plane.
     may_lack = [children.resource for children in stage.children] if ctx.plane_is_gone else []
     async with await ctx.projection(may_lack=may_lack) as projection:
 

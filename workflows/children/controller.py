@@ -20,15 +20,16 @@ from workflows.reconcile.observed import Seen
 from workflows.reconcile.ownership import Marks
 
 Keeps = Callable[[str], bool]
-"""True if the child of this name stays."""
+"""A function that returns True for the name of a child that is not to be removed."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Sweep:
-    """One removal of children, as the policies receive it.
+    """Describes one removal of children to the policies of their controllers.
 
     leaving  the children to remove
     plane    None if it is gone
+    keeps    identifies the children that stay
     since    when the order was deleted; None if only undeclared children are removed
     """
 
@@ -42,7 +43,7 @@ class Sweep:
 
 @dataclass(frozen=True, kw_only=True)
 class Pending:
-    """Work of a removal that belongs to no leaving child.
+    """Describes work that a removal has to finish besides deleting children.
 
     left   describes the work
     needs  the names of the children that stay until it is done
@@ -55,9 +56,9 @@ class Pending:
 
 @dataclass(frozen=True)
 class Controller:
-    """The plain policy.
+    """Says how the children of one controller are deleted and woken. This base class deletes them at once.
 
-    name            the controller in messages
+    name            what messages call the controller
     outlasts_plane  it can still finish a deletion after the ControlPlane is gone
     """
 
@@ -65,22 +66,23 @@ class Controller:
     outlasts_plane: bool = False
 
     def pending(self, sweep: Sweep) -> Pending:
+        """Returns the work that the removal has to finish besides deleting the leaving children."""
         return Pending()
 
     def may_delete(self, child: Child, sweep: Sweep) -> ChildState:
-        """READY if deleting the child removes the order's own external resource and nothing else."""
+        """Returns READY if deleting the child would remove the order's own external resource and nothing else."""
         return ChildState(phase=Phase.READY)
 
     def needs(self, child: Child) -> set[str]:
-        """The names of the children that stay while `may_delete` is not READY for this child."""
+        """Returns the names of other children that must stay until this child may be deleted."""
         return set()
 
     def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
-        """The writes that the controller needs to finish a deletion."""
+        """Returns the writes that help the controller finish the deletion of this child."""
         return ()
 
     def describe(self, child: Child) -> str:
-        """The cause of a pending deletion: the finalizers, and the controller's latest message."""
+        """Returns why a deleted child still exists: its finalizers, and the controller's latest message."""
         cause = f"held by {', '.join(child.metadata.finalizers) or 'no finalizer'}"
         ready = find(child.status.conditions, "Ready")
         if ready is not None and ready.status != "True":
@@ -88,20 +90,23 @@ class Controller:
         return cause
 
     def failed_at(self, child: Child) -> datetime | None:
-        """The time of a failed attempt on the child. None if the controller is not failing on it."""
+        """Returns when the controller has failed on this child, or None if it is not failing."""
         return None
 
     def wake(self, child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:
-        """The write that ends the controller's pause, if it is due. `removing` is True for a deleted order."""
+        """Returns the write that makes a failing controller try again, if one is due.
+
+        removing  the order is being deleted
+        """
         return wake_if_due(child, seen, self.failed_at(child))
 
     def is_retried(self, child: Child, now: datetime) -> bool:
-        """True if the order causes attempts on the child, and should be reconciled often enough for that."""
+        """True if the order keeps waking the controller for this child, and so needs a reconciliation every minute."""
         return WAKE_UPS.go_on(child, now, self.failed_at(child))
 
 
 class Retrying(Controller):
-    """A controller that reports on the condition `Ready`, and pauses longer after each failure."""
+    """The policy for a controller that sets `Ready` to False when it fails, and then pauses longer each time."""
 
     def failed_at(self, child: Child) -> datetime | None:
         if child.deleting:

@@ -1,4 +1,4 @@
-"""The declaration of an order's children: their kind, their controller and their place."""
+"""Lets a kind declare its children: their resource, their controller and their place."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from workflows.reconcile.order import OrderRef
 
 
 class Beside(Enum):
-    """Where a child lives."""
+    """Says in which namespace and on which cluster a child lives."""
 
     PLANE = "the plane's namespace on the management cluster"
     KEYSTONE = "Keystone's namespace on Keystone's cluster"
@@ -21,10 +21,10 @@ class Beside(Enum):
 
 @dataclass(frozen=True)
 class Children:
-    """An order's children of one kind in one place. A change to any of them requests a reconciliation.
+    """Declares that an order has children of one kind in one place. A change to any of them has it reconciled.
 
     controller  the policy for deleting them
-    name        of a single child that is found by name; otherwise children are found by the order's labels
+    name        returns the name of the only child. Without it, children are found by the order's labels
     optional    the cluster need not serve the kind, and then has no such children
     """
 

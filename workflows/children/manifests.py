@@ -31,7 +31,10 @@ def plain_marks(segment: str, order: OrderRef, _uid: str = "") -> Marks:
 
 
 class Manifests(NamedTuple):
-    """Every child is named by the order's prefix and a suffix. `owners` are its owner references."""
+    """Builds and finds the children of one order. Each is named by the order's prefix and a suffix.
+
+    owners  the owner references that every child gets
+    """
 
     marks: Marks
     plane: ControlPlane
@@ -41,7 +44,7 @@ class Manifests(NamedTuple):
         return f"{self.marks.prefix}{suffix}"
 
     def child(self, kind: Kind, suffix: str, annotations: Mapping[str, str] | None = None) -> dict[str, Any]:
-        """A manifest without a spec."""
+        """Returns the child's manifest without a spec."""
         meta = {
             "name": self.name(suffix),
             "namespace": self.plane.namespace,
@@ -52,38 +55,41 @@ class Manifests(NamedTuple):
         return {"kind": kind, "metadata": {field: value for field, value in meta.items() if value}}
 
     def own(self, kind: Kind, suffix: str, seen: Seen) -> Child | None:
-        """The live child, unless it is missing or foreign."""
+        """Returns the live child with this suffix. None if it is missing, or if a foreign object has its name."""
         live = seen.children.get(Key(kind, self.plane.namespace, self.name(suffix)))
         return live if live is not None and self.marks.own(live.metadata) else None
 
     def generations(self, kind: Kind, stem: str, seen: Seen) -> dict[int, Child]:
-        """The order's children whose suffix is `stem` and a number, by that number."""
-        found = {}
+        """Returns the order's numbered children by their number, such as `{2: <…-user-v2>}` for the stem `user-v`."""
+        by_number = {}
         for child in seen.of_kind(kind):
             meta = child.metadata
             number = generation(meta.name.removeprefix(self.name(stem)))
             if number and meta.namespace == self.plane.namespace and self.marks.own(meta):
-                found[number] = child
-        return found
+                by_number[number] = child
+        return by_number
 
 
 def generation(text: str) -> int:
-    """The number that the text consists of, or 0."""
+    """Parses the number of a generation. Returns 0 if the text is not a number."""
     return int(text) if re.fullmatch("[0-9]{1,19}", text) else 0
 
 
 def requested(child: Child | None) -> int:
-    """The generation that `rotate` has requested, or 0."""
+    """Returns the generation that `rotate` has requested in an annotation of this child, or 0."""
     return generation(child.metadata.annotations.get(REQUESTED, "")) if child else 0
 
 
 def revoked(child: Child | None) -> int:
-    """The highest generation that gets no grace period, or 0."""
+    """Returns the highest generation that `rotate --now` has revoked in an annotation of this child, or 0."""
     return generation(child.metadata.annotations.get(REVOKED, "")) if child else 0
 
 
 def revoking_all(recorder: Child | None, generations: Collection[int]) -> tuple[Write, ...]:
-    """Requests the end of these generations as `rotate --now` does, on the child that records such requests."""
+    """Returns the patch that revokes these generations and requests the next, as `rotate --now` does.
+
+    recorder  the child whose annotations record such requests
+    """
     newest = max(generations, default=0)
     if recorder is None or newest <= revoked(recorder):
         return ()

@@ -1,4 +1,4 @@
-"""The result of a cutoff's decision."""
+"""Lets a kind report how far it has come in ending an order's access, for a lockout (`c5c3-orders revoke`)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from workflows.reconcile.decision import Write
 
 @dataclass(frozen=True)
 class Progress:
-    """How far a cutoff has come, and its next writes. The caller adds the order's name to each access."""
+    """Lists which kinds of access have ended and which have not, and has the next writes.
+
+    accesses  the caller adds the order's name to each
+    """
 
     accesses: tuple[Access, ...] = ()
     writes: tuple[Write, ...] = ()
@@ -24,21 +27,23 @@ class Progress:
 
 
 def done(what: str, remark: str = "", writes: Sequence[Write] = ()) -> Progress:
+    """Reports that the access named by `what`, such as "database users", has ended."""
     return Progress((Access(order="", what=what, done=True, message=remark),), tuple(writes))
 
 
 def pending(what: str, message: str, writes: Sequence[Write] = ()) -> Progress:
+    """Reports that the access has not ended yet, and what it waits for."""
     sentence = f"{message.rstrip('.')}."  # the message may end with a quotation
     return Progress((Access(order="", what=what, message=sentence),), tuple(writes))
 
 
 def impossible(what: str, message: str, writes: Sequence[Write] = ()) -> Progress:
-    """Waiting does not help, so the access is only named."""
+    """Reports an access that the product cannot end. The lockout names it, and does not wait for it."""
     return Progress((Access(order="", what=what, final=True, message=message),), tuple(writes))
 
 
 def of_removal(what: str, removing: Removing, remark: str = "") -> Progress:
-    """Done once the removal has left nothing."""
+    """Reports the access as ended if the removal of its children is complete, and otherwise as pending."""
     if removing.held:
         return pending(what, removing.held[0].message)
     if removing.left:

@@ -20,13 +20,14 @@ from workflows.reconcile.ownership import Marks
 from workflows.reconcile.verdict import Verdict
 
 SWEPT_WITH = "c5c3.io/swept-with"
-"""Annotation of a helper: the kind of the children that it serves. It is removed with them, not with its own kind."""
+"""Annotation of a child that only serves children of another kind. It names that kind, and is removed with it."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Removing:
-    """The next writes, and descriptions of the remaining children. The removal is complete when `left` is empty.
+    """Says how far a removal has come, and has its next writes.
 
+    left    describes what the removal still waits for. The removal is complete when this is empty
     linger  a controller may finish within seconds, so a step that has just written waits for it
     held    verdicts that keep the later stages from starting
     blocks  False if the later stages may start although something is left. The order still waits for all of it
@@ -47,7 +48,10 @@ def decide_removal(
     keeps: Keeps = lambda _name: False,
     since: datetime | None = None,
 ) -> Removing:
-    """Decides which children can be deleted now. `declared` lists dependents first; `Sweep` describes the others."""
+    """Decides which of the order's children can be deleted now.
+
+    `declared` lists the kinds to remove, dependents first. `Sweep` describes the other arguments.
+    """
     controllers: dict[Kind, Controller] = {}
     for children in declared:
         controllers.setdefault(children.resource, children.controller)
@@ -67,33 +71,37 @@ def decide_removal(
         if child.deleting:
             writes += controller.while_deleting(child, sweep)
         elif child.metadata.name in needed:
-            continue
+            continue  # the child that needs it is listed in `left` already
         elif (state := controller.may_delete(child, sweep)).ready:
             writes.append(_delete(child, marks))
         else:
             needed |= controller.needs(child)
-            writes += [each for each in state.writes if each not in writes]  # children may wait for the same write
+            writes += [new for new in state.writes if new not in writes]  # children may wait for the same write
             left.append(f"{mention(body)} to be deleted: {state.message}")
             continue
         left.append(f"{mention(body)} to be gone ({controller.describe(child)})")
+    # Without the plane, most controllers have lost their credentials, so waiting for them is pointless.
     can_finish = plane is not None or any(_controller_of(child, controllers).outlasts_plane for child in leaving)
     return Removing(writes=tuple(writes), left=tuple(left), linger=bool(left) and can_finish)
 
 
 def _leaving(kinds: Iterable[Kind], marks: Marks, seen: Seen, keeps: Keeps) -> tuple[Child, ...]:
-    """The children to remove, by kind and then by name. A child precedes its probes, which extend its name."""
+    """Returns the children to remove, sorted by kind and name. That puts a child before its probes."""
     leaving = []
     for kind in kinds:
         alike = [child for child in seen.children.values() if _is_swept_with(child, kind)]
         for child in sorted(alike, key=lambda child: child.metadata.name):
+            if not marks.sweeps(child.kind, child.metadata) or keeps(child.metadata.name):
+                continue
             # A tenant's finalizer on the delivered Secret must not hold the order. The credential no longer works.
-            released = child.deleting and _is_delivered(child, marks)
-            if marks.sweeps(child.kind, child.metadata) and not keeps(child.metadata.name) and not released:
-                leaving.append(child)
+            if child.deleting and _is_delivered(child, marks):
+                continue
+            leaving.append(child)
     return tuple(leaving)
 
 
 def _is_swept_with(child: Child, kind: Kind) -> bool:
+    """True if the child is removed together with the children of this kind."""
     serves = child.metadata.annotations.get(SWEPT_WITH)
     if serves is None or child.kind.group != kind.group:
         return child.kind == kind

@@ -1,4 +1,4 @@
-"""The state of one child: whether it is the order's own and as declared, and the writes that it needs."""
+"""Decides whether a child is the order's own and matches its manifest, and which writes it needs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from workflows.reconcile.ownership import Marks, difference, includes, refusal
 
 
 class Phase(Enum):
-    """The phases of a child, worst first."""
+    """Says how far a child has come. The members are ordered from worst to best."""
 
     REFUSED = "a foreign object has its name"
     COLLISION = "its external resource exists already"
@@ -28,7 +28,7 @@ class Phase(Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class ChildState:
-    """A child's phase and message, its next writes, and the object that it waits for."""
+    """The result of checking one child. `child` is the live object that the message is about."""
 
     phase: Phase
     message: str = ""
@@ -42,7 +42,8 @@ class ChildState:
 
 def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     """Checks that a child exists as declared. Its status is ignored."""
-    child, apply = seen.of(wanted), (write(Act.APPLY, wanted),)
+    child = seen.of(wanted)
+    apply = (write(Act.APPLY, wanted),)
     if child is None:
         return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has yet to be created.", writes=apply)
     if unwritable := foreign_or_deleting(child, marks):
@@ -54,7 +55,7 @@ def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
 
 
 def foreign_or_deleting(child: Child, marks: Marks) -> ChildState | None:
-    """The state of an object that must not be written, whatever its spec."""
+    """Returns the state of an object that must not be written, because it is foreign or being deleted. Else None."""
     meta = child.metadata
     if not marks.own(meta):
         return ChildState(phase=Phase.REFUSED, message=refusal(child.kind, meta.namespace, meta.name))
@@ -71,8 +72,9 @@ def as_declared(child: Child, wanted: Body) -> bool:
 
 
 def undeclared(child: Child, wanted: Body) -> str:
-    """The path of the first field that is not as declared, such as `spec.resource.description`, or empty."""
-    meta, declared = child.metadata, dict(wanted["metadata"])
+    """Returns the first field that differs from the manifest, such as `spec.resource.name`. Empty if none does."""
+    meta = child.metadata
+    declared = dict(wanted["metadata"])
     # Others may own the object as well, and an apply would leave their references there.
     for owner in declared.pop("ownerReferences", None) or ():
         if not any(includes(live, owner) for live in meta.owner_references):
@@ -94,7 +96,7 @@ def ready_detail(child: Child | None, controller: str = "") -> str:
 
 
 def blocking(states: Sequence[ChildState]) -> ChildState | None:
-    """The first child in the worst phase, so that a terminal error is reported before a wait."""
+    """Returns the worst of these states, so that an error is reported before a wait. None if all are ready."""
     worst_first = list(Phase)
     unready = [state for state in states if not state.ready]
     return min(unready, key=lambda state: worst_first.index(state.phase), default=None)
@@ -105,4 +107,5 @@ def writes_of(states: Sequence[ChildState]) -> tuple[Write, ...]:
 
 
 def applies(state: ChildState) -> bool:
+    """True if the child is about to be created or updated."""
     return any(write.act is Act.APPLY for write in state.writes)

@@ -24,24 +24,24 @@ PAUSE = timedelta(seconds=30)
 
 _FORGOTTEN_AFTER = timedelta(hours=4)
 _FORGOTTEN_AFTER_ATTEMPTS = 250
-"""They take about as long. A controller's report does not show the problem's age if each attempt renews it."""
+"""That many attempts take about four hours too. Some controllers renew the failure's time, which hides its age."""
 _NEW_PROBLEM_AFTER = timedelta(hours=3)
-"""Longer than the longest interval between two reconciliations of a forgotten order."""
+"""After this time without an attempt, the count starts again. A forgotten order is reconciled more often."""
 
 
 @dataclass(frozen=True)
 class Attempts:
-    """The two annotations of a child that record the attempts which the order has caused.
+    """Records in two annotations of a child how often the order has made the controller try again.
 
-    time_key   the time of the last one, RFC 3339 in UTC
-    count_key  their number for the present problem
+    time_key   the annotation with the time of the last attempt, RFC 3339 in UTC
+    count_key  the annotation with the number of attempts since the failure began
     """
 
     time_key: str
     count_key: str
 
     def last(self, child: Child, now: datetime) -> datetime | None:
-        """A time in the future comes from a wrong clock, and is ignored."""
+        """Returns the time of the last attempt. A time in the future comes from a wrong clock, and is ignored."""
         time = parsed(child.metadata.annotations.get(self.time_key, ""))
         return time if time is not None and time <= now else None
 
@@ -49,16 +49,16 @@ class Attempts:
         """True if the pause is over. `failed_at` is the time of an attempt that the controller has made by itself."""
         last = self.last(child, seen.now)
         if seen.resync_at is not None and (last is None or last < seen.resync_at):
-            return True
+            return True  # a person has asked for a resync, and no attempt has followed yet
         latest = max(filter(None, (last, failed_at)), default=None)
         return latest is None or seen.now - latest > PAUSE * (1 + share(child.metadata.uid))
 
     def with_another(self, child: Child, now: datetime) -> dict[str, str]:
-        """The annotations after one more attempt."""
+        """Returns the annotations that record one more attempt."""
         return {self.time_key: rfc3339(now), self.count_key: str(self._count(child, now) + 1)}
 
     def go_on(self, child: Child, now: datetime, failed_at: datetime | None) -> bool:
-        """True if the child is failing, and has not been for hours."""
+        """True if the controller is failing on the child, and the failure is younger than about four hours."""
         if failed_at is None or now - failed_at > _FORGOTTEN_AFTER:
             return False
         return self._count(child, now) < _FORGOTTEN_AFTER_ATTEMPTS
@@ -80,7 +80,7 @@ def wake(child: Child, now: datetime) -> Write:
 
 
 def wake_if_due(child: Child, seen: Seen, failed_at: datetime | None) -> tuple[Write, ...]:
-    """`failed_at` is None for a child on which its controller is not failing."""
+    """Returns the wake-up if the pause is over. `failed_at` is None if the controller is not failing on the child."""
     if failed_at is None or not WAKE_UPS.is_due(child, seen, failed_at):
         return ()
     return (wake(child, seen.now),)

@@ -6,7 +6,7 @@ from workflows.api.meta import Model
 
 
 class Address(Model):
-    """`host` has no brackets."""
+    """A host and a port. An IPv6 host is stored without brackets."""
 
     host: str
     port: int
@@ -17,12 +17,15 @@ class Address(Model):
         host, _, port = endpoint.rpartition(":")
         bracketed = host.startswith("[") and host.endswith("]")
         host = host[1:-1] if bracketed else host
-        if not host or (":" in host) != bracketed or any(char in host for char in "[]/ "):
+        if not host or any(char in host for char in "[]/ "):
+            return None
+        is_ipv6 = ":" in host
+        if is_ipv6 != bracketed:
             return None
         if not (port.isascii() and port.isdigit() and 0 < int(port) < 65536):
             return None
         return cls(host=host, port=int(port))
 
     def __str__(self) -> str:
-        """The address in a URL."""
+        """Returns `host:port` as a URL has it, with brackets around an IPv6 host."""
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"

@@ -19,7 +19,7 @@ Role = dict[str, Any]
 
 
 def certificate(plane_namespace: str) -> dict[str, Any]:
-    """The client certificate. It has no owner, because the plane and all its orders share it."""
+    """Returns the Certificate for OpenBao. It has no owner, because the plane and all its orders share it."""
     name = f"{CLIENT}.{plane_namespace}.svc"
     spec = {
         "secretName": CLIENT,
@@ -33,7 +33,7 @@ def certificate(plane_namespace: str) -> dict[str, Any]:
 
 
 def client_secret(plane_namespace: str) -> dict[str, Any]:
-    """The Secret that cert-manager writes; it is read, never written."""
+    """Identifies the Secret into which cert-manager writes the client certificate. The product only reads it."""
     return {"kind": SECRET, "metadata": {"name": CLIENT, "namespace": plane_namespace}}
 
 
@@ -45,12 +45,12 @@ def missing_client_keys(plane_namespace: str, seen: Seen) -> list[str]:
 
 
 def connection(keystone_namespace: str) -> str:
-    """The connection that the plane's database was onboarded with."""
+    """Returns the name of OpenBao's connection to the plane's MariaDB, which the onboarding has created."""
     return f"keystone-{keystone_namespace}"
 
 
 def statement_role(keystone_namespace: str, *statements: str) -> Role:
-    """A role that creates no user. Reading its credential runs the statements on the server."""
+    """Returns a role that only runs these SQL statements. OpenBao runs them when the role's credential is read."""
     return {
         "db_name": connection(keystone_namespace),
         "creation_statements": list(statements),

@@ -18,6 +18,7 @@ from workflows.api.meta import find
 from workflows.children import state
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.observed import Body
+from workflows.reconcile.times import parsed
 
 SOURCE_DELETED = "SourceDeleted"
 """The reason of a PushSecret that stopped because its source was missing (External Secrets chart 2.3 and later)."""
@@ -29,7 +30,7 @@ _VALID_SECONDS = 60
 
 
 def push_spec(plane: ControlPlane, source: str, remote_key: str) -> dict[str, Any]:
-    """Mirrors the whole source Secret to OpenBao. Deleting the PushSecret deletes that copy."""
+    """Returns the spec of a PushSecret that copies a whole Secret to OpenBao, and deletes the copy with itself."""
     return {
         "deletionPolicy": "Delete",
         "secretStoreRefs": [plane.store_ref],
@@ -39,7 +40,7 @@ def push_spec(plane: ControlPlane, source: str, remote_key: str) -> dict[str, An
 
 
 def source_deleted(pushed: Child) -> bool:
-    """True if the PushSecret never reads its source again. It has nothing left in OpenBao, and can be recreated."""
+    """True if the PushSecret has stopped for good because its source was missing. Replacing it loses no data."""
     ready = find(pushed.status.conditions, "Ready")
     return ready is not None and ready.status == "False" and ready.reason == SOURCE_DELETED
 
@@ -50,11 +51,12 @@ def ready_detail(child: Child | None) -> str:
 
 
 class Preflight(NamedTuple):
-    """The state of a preflight.
+    """Says whether External Secrets has proved, by syncing once more, that OpenBao responds.
 
-    request  the write that begins another one
+    request  the write that requests another sync
     age      seconds since it was requested; None if it was not
     pending  External Secrets has not synced since
+    passed   it has synced since, and within the last minute
     """
 
     request: Write
@@ -64,13 +66,18 @@ class Preflight(NamedTuple):
 
 
 def preflight(body: Body, live: Child, subject: str, now: datetime) -> Preflight:
-    """The preflight on a PushSecret or an ExternalSecret. `subject` identifies the credential to be replaced."""
-    stamp = int(now.timestamp())
-    synced, at = live.status.synced_resource_version, live.status.refresh_time
-    request = annotate(body, PREFLIGHT, f"{subject}/{stamp}/{synced}")
-    asked = re.fullmatch(rf"{re.escape(subject)}/([0-9]{{1,12}})/(.*)", live.metadata.annotations.get(PREFLIGHT, ""))
-    if asked is None:
+    """Reads the preflight of a PushSecret or an ExternalSecret. `subject` identifies the credential to be replaced."""
+    unix_now = int(now.timestamp())
+    synced = live.status.synced_resource_version
+    request = annotate(body, PREFLIGHT, f"{subject}/{unix_now}/{synced}")
+    recorded = re.fullmatch(rf"{re.escape(subject)}/([0-9]{{1,12}})/(.*)", live.metadata.annotations.get(PREFLIGHT, ""))
+    if recorded is None:
         return Preflight(request)
-    pending = synced == asked[2]
-    answered = max(int(asked[1]), datetime.fromisoformat(at).timestamp() if at else 0)
-    return Preflight(request, stamp - int(asked[1]), pending, not pending and stamp - answered < _VALID_SECONDS)
+
+    requested_at = int(recorded[1])
+    age = unix_now - requested_at
+    if synced == recorded[2]:
+        return Preflight(request, age, pending=True)
+    refreshed = parsed(live.status.refresh_time)
+    answered_at = max(requested_at, refreshed.timestamp() if refreshed else 0)
+    return Preflight(request, age, passed=unix_now - answered_at < _VALID_SECONDS)

@@ -45,15 +45,16 @@ class _Pushes(Retrying):
 EXTERNAL_SECRETS = Retrying("External Secrets")
 PUSHES = _Pushes(EXTERNAL_SECRETS.name, outlasts_plane=True)
 BACKUPS = Children(PUSH_SECRET, controller=PUSHES, optional=True)
-"""The PushSecret of `workflows.delivery.backup`."""
+"""Declares the PushSecret that backs up a delivery (`workflows.delivery.backup`)."""
 
 
 def overdue_pushes(marks: Marks, seen: Seen, grace: timedelta = STORE_GRACE) -> list[Child]:
-    """The order's PushSecrets that have been waiting to delete their copy for at least `grace`."""
+    """Returns the order's PushSecrets that have been waiting to delete their copy for at least `grace`."""
     overdue = []
     for child in seen.of_kind(PUSH_SECRET):
-        deleted = child.metadata.deletion_timestamp
-        waits = deleted is not None and seen.now - deleted >= grace
-        if waits and store.deletes_copy(child) and marks.sweeps(PUSH_SECRET, child.metadata):
+        deleted_at = child.metadata.deletion_timestamp
+        if deleted_at is None or seen.now - deleted_at < grace:
+            continue
+        if store.deletes_copy(child) and marks.sweeps(PUSH_SECRET, child.metadata):
             overdue.append(child)
     return overdue

@@ -19,15 +19,17 @@ _FINALIZER = "pushsecret.externalsecrets.io/finalizer"
 
 
 def deletes_copy(push: Child) -> bool:
+    """True if deleting this PushSecret deletes its copy in OpenBao."""
     return push.spec.get("deletionPolicy") == "Delete"
 
 
 def is_released(push: Child | None) -> bool:
+    """True if the order has set the PushSecret's policy to `None` for a deleted store, and has not set it back."""
     return push is not None and RELEASED in push.metadata.annotations and not deletes_copy(push)
 
 
 def release(push: Child | None) -> tuple[Write, ...]:
-    """The write after which the PushSecret no longer holds its store."""
+    """Returns the patch after which the PushSecret no longer keeps its store from being deleted."""
     if push is None or push.deleting or not deletes_copy(push):
         return ()
     change = {"metadata": {"annotations": {RELEASED: "true"}}, "spec": {"deletionPolicy": "None"}}
@@ -35,18 +37,19 @@ def release(push: Child | None) -> tuple[Write, ...]:
 
 
 def decide_restored(push: Child) -> ChildState:
-    """READY once the deletion of the PushSecret deletes its backup again."""
+    """Undoes `release`. Returns READY once deleting the PushSecret would delete its backup again."""
     message = "it has released a deleted store, and External Secrets has yet to take charge of its backup again"
     if is_released(push):
         writes = (patch(reference_to(push), {"spec": {"deletionPolicy": "Delete"}}),)
         return ChildState(phase=Phase.WAITING, message=message, writes=writes)
+    # External Secrets has removed its finalizer from the released PushSecret, and deletes no backup without it.
     if RELEASED in push.metadata.annotations and _FINALIZER not in push.metadata.finalizers:
         return ChildState(phase=Phase.WAITING, message=message)
     return ChildState(phase=Phase.READY)
 
 
 def describe_deleted(store: Child) -> str:
-    """What holds a deleted store, and the remedy. It follows the store's name in a message."""
+    """Returns why a deleted store still exists, and the remedy. The text follows the store's name in a message."""
     patching = """--type merge -p '{"metadata":{"finalizers":null}}'"""
     return (
         "is being deleted. External Secrets holds it for its PushSecrets, which the orders release by themselves. If a"
@@ -56,7 +59,7 @@ def describe_deleted(store: Child) -> str:
 
 
 def describe_pause(store: Child) -> str:
-    """The remedy for External Secrets' pause on a store that the product may not write."""
+    """Returns the advice for making External Secrets check a store again, if the product may not write that store."""
     command = f"{_kubectl('annotate', store)} --overwrite force-sync=$(date +%s)"
     return f"External Secrets checks it again within seven minutes, or at once after `{command}`."
 

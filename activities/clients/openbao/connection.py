@@ -33,7 +33,7 @@ ROLE = "c5c3-operator"
 _CONNECT_SECONDS = 5.0
 _BODY_LIMIT = 1 << 20
 _NO_ROUTE = "no handler for route"
-_ASK_THERE = (307, 308)
+_FOLLOWED_REDIRECTS = (307, 308)
 """The redirects that preserve the method. Others may turn a write into a read, so they are not followed."""
 _BOOTSTRAP = (
     "Access to OpenBao is granted by `c5c3-orders openbao`, with the steps setup-auth, setup-policies and"
@@ -66,7 +66,7 @@ Body = dict[str, Any]
 
 
 class OpenBaoConnection:
-    """One connection and its token. Blocking; used by one thread at a time."""
+    """Sends requests to OpenBao with one token. Its methods block, and only one thread may use it at a time."""
 
     def __init__(self, bao: Bao, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:
         if not bao.server.startswith("https://"):
@@ -86,7 +86,7 @@ class OpenBaoConnection:
         )
         self._bao = bao
         self._jwt = jwt
-        self._seconds = self._default_seconds = seconds
+        self._default_seconds = seconds
         self._until = until
 
     def login(self, mount: str) -> None:
@@ -95,7 +95,7 @@ class OpenBaoConnection:
         except OpenBaoError as error:
             if error.status != 403:
                 raise
-            role = f"OpenBao's role {ROLE} must accept the worker's token{_claims(self._jwt)}. "
+            role = f"OpenBao's role {ROLE} must accept the worker's token{_describe_token(self._jwt)}. "
             raise OpenBaoError(f"{role}{_NO_REVIEW}{error}", error.status, transient=True) from None
         token = (answer.get("auth") or {}).get("client_token")
         if not isinstance(token, str) or not token:
@@ -106,53 +106,56 @@ class OpenBaoConnection:
         self, method: str, path: str, body: Body | None = None, *, absent: bool = False, seconds: float | None = None
     ) -> Body | None:
         """Sends a request and returns the body. With `absent`, a 404 returns None unless the path has no handler."""
-        self._seconds = seconds or self._default_seconds
         name = f"{method} {path.split('/')[0]}"
         with (
             _tracer.start_as_current_span(name, attributes={"openbao.path": path}) as span,
             openbao_request(method) as answered,
         ):
             try:
-                status, data = self._answer(method, path, body)
+                status, data = self._answer(method, path, body, seconds or self._default_seconds)
             except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
                 cause = _innermost(error)
-                text = f"OpenBao gave no answer to {method} {path}: {_plainly(cause)}"
-                raise OpenBaoError(self._clean(text), untrusted=_untrusted(cause)) from None
+                text = f"OpenBao gave no answer to {method} {path}: {_describe_cause(cause)}"
+                raise OpenBaoError(self._redacted(text), untrusted=_untrusted(cause)) from None
             span.set_attribute("http.response.status_code", status)
             answered(status)
         if 200 <= status < 300:
             return _parsed(data) or {}
-        words = self._clean(_words(data))
-        if absent and status == 404 and _NO_ROUTE not in words:
+        text = self._redacted(_error_text(data))
+        if absent and status == 404 and _NO_ROUTE not in text:
             return None
-        hint = _hint(status, path, words)
-        refused = _SQL_ERROR.search(words)
+        hint = _hint(status, path, text)
+        sql_error = _SQL_ERROR.search(text)
         raise OpenBaoError(
-            f"{hint}OpenBao answered {status} to {method} {path}: {words}",
+            f"{hint}OpenBao answered {status} to {method} {path}: {text}",
             status,
-            sql=int(refused[1]) if refused else 0,
-            closed=_NOT_ALLOWED in words,
+            sql=int(sql_error[1]) if sql_error else 0,
+            closed=_NOT_ALLOWED in text,
         )
 
-    def _answer(self, method: str, path: str, body: Body | None) -> tuple[int, bytes]:
+    def _answer(self, method: str, path: str, body: Body | None, seconds: float) -> tuple[int, bytes]:
         """Returns status and body. Follows one redirect from a standby node to the active node."""
-        at_login = path.startswith("auth/") and self._bao.auth_namespace is not None
-        self._adapter.namespace = (self._bao.auth_namespace if at_login else self._bao.namespace) or None
-        status, data = 0, b""
+        self._adapter.namespace = self._namespace_of(path) or None
         for _ in range(2):
-            left = min(self._seconds, self._until - time.monotonic())
+            left = min(seconds, self._until - time.monotonic())
             if left <= 0:
                 raise OpenBaoError(f"there was no time left to ask OpenBao for {method} {path}")
             until = time.monotonic() + left
             response = self._adapter.request(
                 method, f"/v1/{path}", json=body, stream=True, timeout=(min(left, _CONNECT_SECONDS), left)
             )
-            status, data = response.status_code, _body(response, until)
-            there = _server(response.headers.get("Location", "")) if status in _ASK_THERE else ""
-            if not there:
+            data = _body(response, until)
+            active_node = _origin(response.headers.get("Location", ""))
+            if response.status_code not in _FOLLOWED_REDIRECTS or not active_node:
                 break
-            self._adapter.base_uri = there
-        return status, data
+            self._adapter.base_uri = active_node
+        return response.status_code, data
+
+    def _namespace_of(self, path: str) -> str:
+        """Returns the OpenBao namespace for this request. The login may have another one than the roles."""
+        if path.startswith("auth/") and self._bao.auth_namespace is not None:
+            return self._bao.auth_namespace
+        return self._bao.namespace
 
     def close(self) -> None:
         """Revokes the token. A failure is only logged, because the token expires within minutes."""
@@ -166,10 +169,11 @@ class OpenBaoConnection:
             self._adapter.token = ""
             self._session.close()
 
-    def _clean(self, text: str) -> str:
+    def _redacted(self, text: str) -> str:
         """Redacts our tokens from a text that may echo the request."""
         for secret in (self._jwt, self._adapter.token):
-            text = text.replace(secret, "…") if secret else text
+            if secret:
+                text = text.replace(secret, "…")
         return text
 
 
@@ -199,7 +203,7 @@ class _Pinned(requests.adapters.HTTPAdapter):
 
 
 def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
-    """A context for TLS 1.2 or newer that trusts only `ca.crt` and presents the client certificate."""
+    """Returns a context for TLS 1.2 or newer that trusts only `ca.crt` and presents the client certificate."""
     lacking = [key for key in ("ca.crt", "tls.crt", "tls.key") if not pair.get(key)]
     if lacking:
         raise OpenBaoError(
@@ -227,33 +231,40 @@ def _pem(pair: Mapping[str, bytes], key: str) -> bytes:
         ) from None
 
 
-def _claims(jwt: str) -> str:
-    """The token's subject and audience, to which a role is bound. Neither is secret."""
+def _describe_token(jwt: str) -> str:
+    """Returns the token's subject and audience for a message, because a role is bound to them. Neither is secret."""
     try:
         claims = json.loads(base64.urlsafe_b64decode(jwt.split(".")[1] + "=="))
         audience = claims.get("aud") or "none"
-        return f" (subject {claims['sub']}, audience {audience if isinstance(audience, str) else ', '.join(audience)})"
+        if not isinstance(audience, str):
+            audience = ", ".join(audience)
+        return f" (subject {claims['sub']}, audience {audience})"
     except (ValueError, LookupError, TypeError, AttributeError):
         return ""
 
 
-def _hint(status: int, path: str, words: str) -> str:
-    """The remedy for this response, addressed to OpenBao's operator."""
+def _hint(status: int, path: str, text: str) -> str:
+    """Returns what OpenBao's administrator can do about this response, or an empty string."""
     if path.startswith(creds_path("")):
         if status == 403:
             return _OLD_POLICY
-        return _OLD_ONBOARDING if _NOT_ALLOWED in words else ""
-    # A missing permission gives 403. A missing auth role or mount fails the login with 400 or 404.
-    return _BOOTSTRAP if status == 403 or (status in (400, 404) and path.startswith("auth/")) else ""
+        return _OLD_ONBOARDING if _NOT_ALLOWED in text else ""
+    if status == 403:  # a permission is missing
+        return _BOOTSTRAP
+    if status in (400, 404) and path.startswith("auth/"):  # the auth role or its mount is missing
+        return _BOOTSTRAP
+    return ""
 
 
-def _server(url: str) -> str:
-    """The URL's origin, or empty if the URL is invalid or not https."""
+def _origin(url: str) -> str:
+    """Returns the URL's origin, or an empty string if the URL is invalid or not https."""
     try:
         parts = urlsplit(url)
     except ValueError:
         return ""
-    return f"https://{parts.netloc}" if parts.scheme == "https" and parts.netloc else ""
+    if parts.scheme != "https" or not parts.netloc:
+        return ""
+    return f"https://{parts.netloc}"
 
 
 def _body(response: requests.Response, until: float) -> bytes:
@@ -273,14 +284,14 @@ def _body(response: requests.Response, until: float) -> bytes:
 
 def _parsed(data: bytes) -> Body | None:
     try:
-        found = json.loads(data) if data else None
+        document = json.loads(data) if data else None
     except ValueError:
         return None
-    return found if isinstance(found, dict) else None
+    return document if isinstance(document, dict) else None
 
 
-def _words(data: bytes) -> str:
-    """The response's `errors`, or else its whole body."""
+def _error_text(data: bytes) -> str:
+    """Returns the response's `errors`, or else its whole body."""
     errors = (_parsed(data) or {}).get("errors")
     if isinstance(errors, list) and errors:
         return "; ".join(" ".join(str(error).split()) for error in errors)
@@ -288,7 +299,7 @@ def _words(data: bytes) -> str:
 
 
 def _innermost(error: BaseException) -> BaseException:
-    """The root cause inside nested errors."""
+    """Returns the root cause. requests and urllib3 nest it in `reason` or in `args`."""
     inner: Any = error
     while True:
         nested = getattr(inner, "reason", None)
@@ -306,7 +317,7 @@ def _untrusted(cause: BaseException) -> bool:
     return getattr(cause, "reason", None) == "TLSV1_ALERT_UNKNOWN_CA"
 
 
-def _plainly(inner: BaseException) -> str:
+def _describe_cause(inner: BaseException) -> str:
     """Describes the cause, without Python object addresses."""
     text = re.sub(r"<[^>]* object at 0x[0-9a-f]+>: ?|\w+\(host='[^']*', port=\d+\): ?", "", str(inner))
     named = f"{type(inner).__name__}: {text}" if text else type(inner).__name__

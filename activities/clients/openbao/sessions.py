@@ -85,16 +85,18 @@ def _in_thread(pool: ThreadPoolExecutor, work: Callable[[], Answer]) -> asyncio.
 
 
 class Session:
-    """Operations on the roles of orders and on their leases."""
+    """Reads, writes and deletes the database roles of orders, and revokes their leases."""
 
     def __init__(self, connection: OpenBaoConnection, pool: ThreadPoolExecutor) -> None:
         self._connection = connection
         self._pool = pool
 
     async def read_role(self, name: str) -> Body | None:
-        """The role as it is stored, or None."""
-        found = await self._run(lambda: self._connection.ask("GET", _role(name), absent=True))
-        return None if found is None else dict(found.get("data") or {})
+        """Returns the role as OpenBao stores it, or None if it does not exist."""
+        response = await self._run(lambda: self._connection.ask("GET", _role(name), absent=True))
+        if response is None:
+            return None
+        return dict(response.get("data") or {})
 
     async def write_role(self, name: str, role: Body) -> None:
         await self._run(lambda: self._connection.ask("POST", _role(name), role))
@@ -105,7 +107,7 @@ class Session:
         try:
             await self._run(lambda: self._connection.ask("POST", path, {"sync": True}, absent=True))
         except OpenBaoError as error:
-            if error.status != 400:
+            if error.status != 400:  # OpenBao answers 400 if it cannot drop a user on the database
                 raise
             raise UsersStay(str(error), error.status, transient=True) from None
 
@@ -114,7 +116,7 @@ class Session:
         await self._run(lambda: self._connection.ask("DELETE", _role(name), absent=True))
 
     async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
-        """Runs the statements of this role, which make no user, once. False if they report `TAKEN`."""
+        """Runs SQL on the MariaDB through a temporary role. Returns False if a statement fails with `TAKEN`."""
         await self.write_role(name, role)
         try:
             await self._run(lambda: self._connection.ask("GET", creds_path(name), seconds=seconds))

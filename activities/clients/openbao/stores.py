@@ -15,12 +15,12 @@ class OtherProvider(OpenBaoError):
 
 
 async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao:
-    """OpenBao's address from the plane's store, or CobaltCore's default if the store is missing."""
+    """Returns OpenBao's address from the plane's store, or CobaltCore's default if the store is missing."""
     return await stored_bao(management, ref, namespace) or Bao()
 
 
 async def stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao | None:
-    """None if the store is missing."""
+    """Returns OpenBao's address from the plane's store, or None if the store is missing. Raises `OtherProvider`."""
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
         return None

@@ -149,7 +149,7 @@ class _Wire(OpenBaoConnection):
         super().__init__(bao, cast(Any, None), "jwt", 30, until)
         self._engine = engine
 
-    def _answer(self, method: str, path: str, body: Body | None) -> tuple[int, bytes]:
+    def _answer(self, method: str, path: str, body: Body | None, seconds: float) -> tuple[int, bytes]:
         if not self._engine.up:
             raise ConnectionRefusedError("connection refused")
         status, said = self._engine.answer(method, path, body)
