@@ -211,9 +211,7 @@ def _awaits_operator(obstacle: Obstacle | None) -> bool:
 
 
 def _not_ready(obstacle: Obstacle, writes: tuple[Write, ...], fields: dict[str, object]) -> Decision:
-    requeue_after = REFRESH_SECONDS if obstacle.reason == reasons.ERROR else WAIT_SECONDS
-    verdict = not_ready(reasons.VHOST_READY, obstacle.reason, obstacle.message, requeue_after)
-    return Decision(verdict=verdict, writes=writes, fields=fields, linger=_awaits_operator(obstacle))
+    return Decision(verdict=obstacle.verdict, writes=writes, fields=fields, linger=_awaits_operator(obstacle))
 
 
 def _ready(users: Users, successor: Obstacle | None, removing: Removing, *, is_repairing: bool) -> Verdict:

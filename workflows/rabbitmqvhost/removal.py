@@ -78,32 +78,37 @@ def _create_for_stray(topology: Topology, number: int, seen: Seen) -> list[Write
 
 
 def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, drop: bool, served: bool) -> Removing:
-    """Gives the Vhost the order's current deletion policy, and deletes it.
+    """Gives the child (the Vhost) the order's deletion policy and deletes it, which drops or retains the vhost.
 
-    answers  None if the plane or the RabbitmqCluster is gone
+    answers  what the broker has reported; None if the plane or the RabbitmqCluster is gone
     drop     the order's policy is Delete
-    served   the order has had the vhost. A retained one that it never got is left to the next order
+    served   the order's status names the vhost. If not, a vhost of that name was retained by an earlier order
     """
     children = topology.children
     live = children.own(BROKER_VHOST, "vhost", seen)
     broker = answers or Answers()  # a broker that is gone has no vhost
     in_broker = broker.tags is not None
-    tagged = TAG in (broker.tags or ())
+    tagged = TAG in (broker.tags or ())  # the tag proves that an order has made the vhost
 
     if live is None:
+        # The child was deleted by hand, and the order's vhost has stayed. Only the operator can delete a vhost, and
+        # only when its child goes, so the child is created once more.
         if drop and served and tagged:
             return _recreate_to_delete(topology, seen)
         return Removing()
 
+    # The operator acts on the policy that the child has when it is deleted, so the policy is written first.
     change = _spec_to_drop(live) if drop else _spec_to_retain(live, needs_tag=in_broker and not tagged)
     if change:
         update = patch(reference_to(live), {"spec": change})
         return Removing(writes=(update,), left=("the vhost's policy to be written",))
 
+    # The deletion waits until the operator has processed the child. Otherwise the policy would have no effect.
     state = decide_child(topology.vhost(), children.marks, seen)
     if in_broker and not live.deleting and not _may_delete(live, state, drop=drop, tagged=tagged):
         return Removing(left=(f"{mention(topology.vhost())} to be declared: {state.message}",), linger=True)
 
+    # The broker refuses to delete a protected vhost, and the operator does not report that.
     if drop and live.deleting and broker.protected:
         protected = (
             f"vhost {topology.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the broker's"
@@ -115,15 +120,16 @@ def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, dro
 
 
 def _recreate_to_delete(topology: Topology, seen: Seen) -> Removing:
-    """Creates a new Vhost for a vhost that has lost its child, because only the operator can delete a vhost."""
+    """Creates the Vhost with the policy `delete`. The next decision deletes it, and the vhost with it."""
     name_is_taken = seen.of(topology.vhost()) is not None
     if name_is_taken or BROKER_VHOST in seen.unserved:
-        return Removing()
+        return Removing()  # a foreign object has the name, or the operator is gone. The vhost then has to stay
     left = f"vhost {topology.vhost_name!r} to be removed from the broker"
     return Removing(writes=(write(Act.CREATE, topology.new_vhost({}, "delete")),), left=(left,), linger=True)
 
 
 def _may_delete(live: Child, state: ChildState, *, drop: bool, tagged: bool) -> bool:
+    """True if the operator has done what has to precede the deletion of the Vhost."""
     if drop:
         return bool(live.metadata.finalizers)  # without its finalizer, the operator would leave the vhost
     return tagged or state.ready  # the tag must reach the broker, or the next order would report a collision
@@ -137,7 +143,7 @@ def _spec_to_drop(live: Child) -> dict[str, object]:
 
 
 def _spec_to_retain(live: Child, *, needs_tag: bool) -> dict[str, object]:
-    """Returns the fields to change so that the vhost outlives the Vhost, with the tag by which an order knows it."""
+    """Returns the fields to change so that the vhost stays in the broker, tagged for the next order of this name."""
     change: dict[str, object] = {}
     if _policy_of(live) != "retain":
         change["deletionPolicy"] = "retain"

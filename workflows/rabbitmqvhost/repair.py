@@ -18,6 +18,7 @@ from workflows.rabbitmqvhost.users import Users
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import Body, Seen, reference_to
 from workflows.reconcile.times import parsed, rfc3339
+from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
 _REDECLARED = "c5c3.io/redeclared"
 """Annotation of a child: when the operator was last made to declare it again."""
@@ -34,6 +35,12 @@ class Obstacle:
     reason: str
     message: str
     writes: tuple[Write, ...] = ()
+
+    @property
+    def verdict(self) -> Verdict:
+        """Returns the False condition. A foreign child is polled rarely, because only a person can remove it."""
+        requeue_after = REFRESH_SECONDS if self.reason == reasons.ERROR else WAIT_SECONDS
+        return not_ready(reasons.VHOST_READY, self.reason, self.message, requeue_after)
 
 
 def check_login(users: Users, number: int) -> Obstacle | None:
