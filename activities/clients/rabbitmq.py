@@ -33,7 +33,7 @@ class Unverified(NoAnswer):
 
 
 class DemandsCertificate(NoAnswer):
-    """The broker admits no client without a certificate. Only TLS 1.3 has an alert of its own for that."""
+    """The broker admits no client without a certificate. This can be recognised only with TLS 1.3."""
 
 
 class TakesNoPassword(NoAnswer):
@@ -122,7 +122,7 @@ async def log_in(to: Address, vhost: str, user: str, password: str, trust: Trust
 
 
 class Management:
-    """A session with the management API."""
+    """Reads documents from RabbitMQ's management API, in one HTTP session."""
 
     def __init__(self, session: aiohttp.ClientSession, url: str, tls: ssl.SSLContext | bool, name: str | None) -> None:
         self._session = session

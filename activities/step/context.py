@@ -40,7 +40,7 @@ class Kinds(Protocol):
 
 @dataclass(frozen=True)
 class StepContext:
-    """Everything that a step works with. A kind may subclass it to add accessors for its spec.
+    """Gives a step its order, its clients and its write guard. A kind may subclass it to add accessors for its spec.
 
     home     the order's cluster
     guard    None in a read-only check and for a paused order: the step then only reads
@@ -147,7 +147,7 @@ class StepContext:
     def projection_over(
         self, elsewhere: Elsewhere, *, fill: Fill = lambda body: body, may_lack: Collection[Kind] = ()
     ) -> Projection:
-        """Like `projection`, but uses the management cluster for every kind that `elsewhere` does not name."""
+        """Returns an empty `Projection` on the management cluster. `elsewhere` names the kinds on other clusters."""
         order = self.inputs.order
         marks = self.marks
         optional = {children.resource for children in self.kind.children if children.optional}

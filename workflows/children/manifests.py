@@ -57,7 +57,9 @@ class Manifests(NamedTuple):
     def own(self, kind: Kind, suffix: str, seen: Seen) -> Child | None:
         """Returns the live child with this suffix. None if it is missing, or if a foreign object has its name."""
         live = seen.children.get(Key(kind, self.plane.namespace, self.name(suffix)))
-        return live if live is not None and self.marks.own(live.metadata) else None
+        if live is None or not self.marks.own(live.metadata):
+            return None
+        return live
 
     def generations(self, kind: Kind, stem: str, seen: Seen) -> dict[int, Child]:
         """Returns the order's numbered children by their number, such as `{2: <…-user-v2>}` for the stem `user-v`."""

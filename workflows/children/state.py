@@ -28,7 +28,7 @@ class Phase(Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class ChildState:
-    """The result of checking one child. `child` is the live object that the message is about."""
+    """Says whether one child is ready, why not, and which writes it needs. `child` is the live object, if any."""
 
     phase: Phase
     message: str = ""

@@ -43,10 +43,15 @@ class Attempts:
     def last(self, child: Child, now: datetime) -> datetime | None:
         """Returns the time of the last attempt. A time in the future comes from a wrong clock, and is ignored."""
         time = parsed(child.metadata.annotations.get(self.time_key, ""))
-        return time if time is not None and time <= now else None
+        if time is None or time > now:
+            return None
+        return time
 
     def is_due(self, child: Child, seen: Seen, failed_at: datetime | None = None) -> bool:
-        """True if the pause is over. `failed_at` is the time of an attempt that the controller has made by itself."""
+        """True if the next attempt is due: 30 to 60 seconds after the last one, or at once after a resync.
+
+        failed_at  the time of an attempt that the controller has made by itself
+        """
         last = self.last(child, seen.now)
         if seen.resync_at is not None and (last is None or last < seen.resync_at):
             return True  # a person has asked for a resync, and no attempt has followed yet
@@ -80,7 +85,10 @@ def wake(child: Child, now: datetime) -> Write:
 
 
 def wake_if_due(child: Child, seen: Seen, failed_at: datetime | None) -> tuple[Write, ...]:
-    """Returns the wake-up if the pause is over. `failed_at` is None if the controller is not failing on the child."""
+    """Returns the patch that makes a failing controller try the child again, or nothing if that is not due yet.
+
+    failed_at  when the controller has failed on the child; None if it is not failing
+    """
     if failed_at is None or not WAKE_UPS.is_due(child, seen, failed_at):
         return ()
     return (wake(child, seen.now),)

@@ -1,7 +1,7 @@
-"""The manifest of a PushSecret, the reports of External Secrets, and the preflight of a rotation.
+"""Builds a PushSecret, reads the reports of External Secrets, and checks OpenBao before a rotation.
 
 A rotation without an overlap ends the old credential at once, and a store can read Ready throughout an outage. So
-before it an annotation makes External Secrets sync once more. It records the version that was synced before,
+before it an annotation makes External Secrets sync once more (the preflight). It records the version synced before,
 and any other synced version proves that OpenBao has responded since. The proof is valid for one credential,
 and only briefly.
 """

@@ -148,7 +148,7 @@ def claim(order: DatabaseOrder) -> str:
 
 
 def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
-    """Like `claim`, but returns an empty string until the status has a role, which proves that the order holds it."""
+    """Returns the name of the Lease that claims the order's schema. It is empty until the order's status has a role."""
     if plane is None or not order.status.get("roleName"):
         return ""
     return claim(

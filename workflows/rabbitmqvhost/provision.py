@@ -132,11 +132,11 @@ def _check_foreign_vhost(terms: UserTerms) -> Obstacle | None:
 
 
 def _check_successor(users: Users, number: int, vhost: Obstacle | None) -> Obstacle | None:
-    """Makes the next generation: its Secret, its User, and then its Permission. None once its login works."""
+    """Creates the next generation's Secret, User and Permission in turn. Returns None once its login works."""
     if broker := _check_broker(users.terms):
         return broker
     if vhost is not None:
-        return replace(vhost, writes=())
+        return replace(vhost, writes=())  # the user waits for the vhost, whose writes the caller already has
     if users.is_unusable(number):
         return Obstacle(reasons.WAITING_FOR_USER, f"Generation {number} has lost its password, and is made again.")
     if secret := _check_secret(users, number):

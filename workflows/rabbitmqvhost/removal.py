@@ -98,7 +98,8 @@ def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, dro
         return Removing()
 
     # The operator acts on the policy that the child has when it is deleted, so the policy is written first.
-    change = _spec_to_drop(live) if drop else _spec_to_retain(live, needs_tag=in_broker and not tagged)
+    needs_tag = in_broker and not tagged  # CobaltCore gives its vhosts no tag
+    change = _spec_to_drop(live) if drop else _spec_to_retain(live, needs_tag=needs_tag)
     if change:
         update = patch(reference_to(live), {"spec": change})
         return Removing(writes=(update,), left=("the vhost's policy to be written",))

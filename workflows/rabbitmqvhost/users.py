@@ -138,7 +138,7 @@ class Users(Overlap):
         return super().deserves_grace(number)
 
     def recovered(self) -> Self:
-        """Like `Overlap.recovered`, but also forgets a previous generation whose grace period is over.
+        """Restores a lost status from the children, and forgets a previous generation whose grace period is over.
 
         A user that is kept for its connections then no longer delays the next rotation.
         """

@@ -104,7 +104,7 @@ async def find_openbao(ctx: DatabaseContext) -> Bao | None:
 
 @asynccontextmanager
 async def naming_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
-    """Adds the likely cause to an error: the plane's store is missing, so only the default address was tried."""
+    """Names the plane's missing secret store in an `OpenBaoError`, if OpenBao's default address has not answered."""
     try:
         yield
     except OpenBaoError as error:

@@ -22,7 +22,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, kw_only=True)
 class LeavingSchema:
-    """The schema of a deleted order.
+    """Says where the schema of a deleted order is, and whether it is to be dropped (`fate`).
 
     cluster, namespace, mariadb  locate the MariaDB that has it
     claim_name                   the name of the Lease that claims it

@@ -90,7 +90,7 @@ async def _drive(projection: Projection, known: set[Key], decide: Callable[[Seen
 
 
 def _manifests(ctx: StepContext) -> Manifests:
-    """Like `ctx.children`, but works without the plane too, because the operator can still delete the children."""
+    """Returns the builder of the order's manifests. It works without the plane, as the teardown may have none."""
     stand_in = ControlPlane(metadata=Meta(name="", namespace=ctx.inputs.order.plane_namespace))
     return Manifests(ctx.marks, ctx.inputs.plane or stand_in)
 

@@ -86,7 +86,7 @@ async def request_vhost_user(ctx: StepContext, generation: int) -> None:
 
 
 async def _check_new_order(ctx: StepContext, rabbit: Broker) -> Decision | None:
-    """Creates nothing for an order whose first password could not be used or backed up."""
+    """Refuses a new order if the broker admits no password or the store for the backup is not ready. Else None."""
     if ctx.inputs.order.status.get("passwordGeneration"):
         return None  # an order that has users goes on, because the older ones still have to end
     if cause := rabbit.unsupported(tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, rabbit.bus)):
@@ -139,7 +139,7 @@ async def _move_to_new_broker(ctx: StepContext, projection: Projection, cause: s
 
 
 async def _read_topology(ctx: StepContext) -> Topology:
-    """Like `children.read`, but reads only the Vhost to find the order's RabbitmqCluster."""
+    """Returns the order's `Topology`, on the broker that its Vhost names. Without a Vhost, that is the plane's."""
     raw = await ctx.management.get(BROKER_VHOST, ctx.plane.namespace, ctx.children.name("vhost"))
     if raw is None:
         return Topology(ctx.children, bus.cluster_name(ctx.plane))
