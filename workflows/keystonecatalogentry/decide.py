@@ -117,8 +117,16 @@ def _could_make(children: Manifests, child: Child) -> bool:
 
 def _service(order: EntryOrder, seen: Seen) -> ChildState:
     """Returns the state of the Service, which is created only once its type and its name are free."""
-    # A Service that exists keeps its type, even if the type has been reserved or taken since.
-    if order.exclusive is not None and seen.of(order.entry.service) is None:
+    # A Service that exists keeps its name and type, even if they have been reserved or taken since.
+    is_new = seen.of(order.entry.service) is None
+    # A second service of this name would make `openstack service show keystone` fail for every user.
+    if is_new and order.entry.name.casefold() == "keystone":
+        message = (
+            f"ControlPlane {order.entry.children.plane.key} reserves the service name {order.entry.name!r} for its"
+            " identity service; delete this order and create one with another serviceName."
+        )
+        return ChildState(phase=Phase.COLLISION, message=message)
+    if is_new and order.exclusive is not None:
         type_state = service_type.decide_new(order.ref, order.exclusive, seen)
         if not type_state.ready:
             return type_state
