@@ -26,7 +26,7 @@ _STALE_PAUSE = timedelta(seconds=10)
 _OVERDUE = timedelta(minutes=5)
 
 
-class Content(Model):
+class LoginContent(Model):
     """Describes the login to deliver, without its secret values.
 
     digest   the hash of all values, as in the annotations
@@ -43,7 +43,7 @@ class Content(Model):
     fault: str = ""
 
 
-def decide_publish(order: ServiceOrder, generation: int, content: Content | None, seen: Seen) -> Decision:
+def decide_publish(order: ServiceOrder, generation: int, content: LoginContent | None, seen: Seen) -> Decision:
     """Returns the condition and the next write of the delivery. It is ready once the consumer Secret has the login.
 
     content  None if the generation's password cannot be read
@@ -62,14 +62,14 @@ def decide_publish(order: ServiceOrder, generation: int, content: Content | None
     )
 
 
-def _check_source(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+def _check_source(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
     """Writes the login into the source Secret. None once it is there."""
     source = order.inherited.onto(delivery.source_secret(order))
     source_with_deferral = legacy.with_deferral_recorded(source, order, seen)
     return _unless_declared(order, source_with_deferral, seen, content.source)
 
 
-def _check_push(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+def _check_push(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
     """Writes the PushSecret, and waits for its push. None once OpenBao has the login."""
     push = delivery.push_secret(order, content.digest)
     if (decision := _unless_declared(order, push, seen)) is not None:
@@ -123,7 +123,7 @@ def _was_fetched_for(order: ServiceOrder, consumer: Child) -> bool:
     return any(owner.get("kind") == "ExternalSecret" and owner.get("name") == name for owner in owners)
 
 
-def _check_fetch(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
     """Writes the ExternalSecret, and waits for its fetch. None once the consumer Secret has the login."""
     pushed = seen.of(delivery.push_reference(order.ref))
     assert pushed is not None
@@ -147,7 +147,7 @@ def _check_fetch(order: ServiceOrder, content: Content, seen: Seen) -> Decision 
     return _wait(message, *_push_again(pushed, external, consumer, seen.now))
 
 
-def _stale_keys(consumer: Child | None, content: Content) -> list[str]:
+def _stale_keys(consumer: Child | None, content: LoginContent) -> list[str]:
     """Returns the keys that the consumer Secret lacks, has with another value, or should no longer have."""
     data = consumer.data if consumer else {}
     keys = delivery.delivered_keys({*content.source, *data})
@@ -179,11 +179,11 @@ def _push_again(pushed: Child, external: Child | None, consumer: Child | None, n
     return (annotate(reference_to(pushed), delivery.PUSH_AGAIN, fetched_at),)
 
 
-def _check_readable(content: Content) -> Decision | None:
+def _check_readable(content: LoginContent) -> Decision | None:
     return _error(content.fault) if content.fault else None
 
 
-def _delivered(order: ServiceOrder, content: Content, now: datetime) -> Decision:
+def _delivered(order: ServiceOrder, content: LoginContent, now: datetime) -> Decision:
     """Returns the True condition, with the time at which the order has to be reconciled again."""
     dates = []
     if content.expires:

@@ -14,7 +14,7 @@ from workflows.api.kinds import SECRET
 from workflows.api.rotation import CredentialStatus
 from workflows.delivery.overlap import VALUE
 from workflows.keystoneservice import delivery, kind, reasons, unserved
-from workflows.keystoneservice.publish import Content, decide_publish
+from workflows.keystoneservice.publish import LoginContent, decide_publish
 from workflows.logins.formats import describe_unreadable
 from workflows.logins.passwords import STEM
 from workflows.reconcile import unknown
@@ -79,8 +79,8 @@ async def read_password(ctx: ServiceContext) -> str:
     return await read_value(ctx, ctx.children, f"{STEM}{ctx.status.password_generation or 1}", "password")
 
 
-def _content(ctx: ServiceContext, values: Values) -> Content:
-    return Content(
+def _content(ctx: ServiceContext, values: Values) -> LoginContent:
+    return LoginContent(
         digest=delivery.digest(values),
         source=fingerprints(values),
         expires=ctx.status.password_expires_at,

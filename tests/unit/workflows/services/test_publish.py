@@ -15,7 +15,7 @@ from tests.unit.workflows.services.registrations import Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.publish import Content, decide_publish
+from workflows.keystoneservice.publish import LoginContent, decide_publish
 from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.observed import Key, fingerprint
@@ -27,13 +27,13 @@ FETCH = ("ExternalSecret", "images-credentials")
 OWNER = {"controller": True, "uid": "u-1", "kind": "KeystoneService", "name": "images"}
 
 
-def content(password: str = "one", digest: str = ONE) -> Content:
+def content(password: str = "one", digest: str = ONE) -> LoginContent:
     keys = ("username", "project_name", "user_domain_name", "project_domain_name", "auth_url", "region_name")
     values = {"password": password, "clouds.yaml": f"clouds {digest}", **dict.fromkeys(keys, "x")}
-    return Content(digest=digest, source={key: fingerprint(value.encode()) for key, value in values.items()})
+    return LoginContent(digest=digest, source={key: fingerprint(value.encode()) for key, value in values.items()})
 
 
-def decided(live: Live, what: Content | None = None, generation: int = 1) -> Decision:
+def decided(live: Live, what: LoginContent | None = None, generation: int = 1) -> Decision:
     return decide_publish(live.reg, generation, what or content(), live.seen)
 
 
@@ -52,7 +52,7 @@ def waits(decision: Decision, *writes: tuple[Act, tuple[str, str]]) -> str:
     return message
 
 
-def put_source(live: Live, what: Content | None = None, **more: Any) -> Child:
+def put_source(live: Live, what: LoginContent | None = None, **more: Any) -> Child:
     meta = manifests.metadata(live.reg, f"{P}source", "team-a")
     data = dict((what or content()).source)
     return live.put({"kind": SECRET, "metadata": meta}, data={**data, **more.pop("data", {})}, **more)
