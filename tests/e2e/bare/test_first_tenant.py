@@ -15,6 +15,7 @@ import subprocess
 import sys
 import sysconfig
 from contextlib import asynccontextmanager
+from dataclasses import replace
 
 import psutil
 import pytest
@@ -83,10 +84,13 @@ class Person:
         """Follows steps 2 and 3, and at the end step 5. Yields the shell."""
         async with administrator(self.stage) as admin:
             cloud = admin.cloud(region_name=REGION)
+            steps = CONNECT_AND_ORDER
             if login != "password":
                 cloud = await admin.cloud_with_credential(region_name=REGION)
+                # The page shows the output for a password. This login's Secret has another name.
+                steps = [replace(step, output=None) if "plane init" in step.text else step for step in steps]
             shell = self.shell(OS_CLIENT_CONFIG_FILE=saved(folder, admin=cloud, other={"auth": {}}), **variables)
-            await shell.follow(CONNECT_AND_ORDER)
+            await shell.follow(steps)
             yield shell
             await shell.follow([CLEAN_UP])
         api = self.stage.keystone
