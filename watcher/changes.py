@@ -24,7 +24,7 @@ JOINS = ("roleID", "userID", "projectID", "serviceID")
 _STOPPED = (korc.INVALID_CONFIGURATION, korc.UNRECOVERABLE)
 
 
-def conditions_of(body: Object) -> list[dict[str, Any]]:
+def raw_conditions(body: Object) -> list[dict[str, Any]]:
     """Returns the object's conditions. Malformed ones are left out, because the input is not trusted."""
     conditions = _part(body, "status").get("conditions")
     if not isinstance(conditions, list):
@@ -52,13 +52,13 @@ def our_marks(body: Object) -> tuple[bool, bool]:
     Losing either is a change. `kubectl replace` removes the finalizer, and a deletion would then orphan the children.
     """
     finalizers = _meta(body).get("finalizers") or []
-    return any(str(finalizer).startswith("c5c3.io/") for finalizer in finalizers), bool(conditions_of(body))
+    return any(str(finalizer).startswith("c5c3.io/") for finalizer in finalizers), bool(raw_conditions(body))
 
 
 def plane(body: Object) -> object:
     """Returns the facts of a plane: its spec's generation, pause, deletion, login, and each condition's status."""
     meta = _meta(body)
-    states = [[condition.get("type"), condition.get("status")] for condition in conditions_of(body)]
+    states = [[condition.get("type"), condition.get("status")] for condition in raw_conditions(body)]
     paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
     return [_uid_and_deletion(meta), meta.get("generation"), paused, sorted(map(str, states)), probed_login(body)]
 
@@ -67,7 +67,7 @@ def probed_login(body: Object) -> str:
     """Returns the message of an External plane's True `AdminCredentialReady`, which names its login, or ""."""
     if _part(body, "spec", "services", "keystone").get("mode") != "External":
         return ""
-    for condition in conditions_of(body):
+    for condition in raw_conditions(body):
         if condition.get("type") == ADMIN_CREDENTIAL_READY and condition.get("status") == "True":
             return str(condition.get("message"))
     return ""
@@ -84,7 +84,7 @@ def child(body: Object) -> object:
     meta = _meta(body)
     conditions = [
         [condition.get(field) for field in ("type", "status", "reason", "message", "observedGeneration")]
-        for condition in conditions_of(body)
+        for condition in raw_conditions(body)
     ]
     # K-ORC writes the id just before the conditions. Both writes count as one change.
     known_ids = ids(body) if conditions else ()
@@ -158,7 +158,7 @@ def registration(body: Object) -> object:
 
 def without_status(body: Object) -> bool:
     """True if an object has no conditions yet and is not being deleted. Its creation needs no signal."""
-    return not conditions_of(body) and not _meta(body).get("deletionTimestamp")
+    return not raw_conditions(body) and not _meta(body).get("deletionTimestamp")
 
 
 def not_deleted(body: Object) -> bool:
@@ -171,7 +171,7 @@ def healthy(body: Object) -> bool:
     is_unmanaged = _part(body, "spec").get("managementPolicy") == "unmanaged"
     if is_unmanaged and str(meta.get("name")).endswith("-probe"):
         return True  # a probe matters only while the managed child is missing or failing
-    conditions = conditions_of(body)
+    conditions = raw_conditions(body)
     # Available stays True after Keystone has refused an update, so Progressing is checked too.
     if not not_deleted(body) or any(map(_is_unfinished, conditions)):
         return False
@@ -181,7 +181,7 @@ def healthy(body: Object) -> bool:
 def delivered(body: Object) -> bool:
     """True if a PushSecret, ExternalSecret or Database is Ready and is not being deleted."""
     return not_deleted(body) and any(
-        _is_ready_type(condition) and condition.get("status") == "True" for condition in conditions_of(body)
+        _is_ready_type(condition) and condition.get("status") == "True" for condition in raw_conditions(body)
     )
 
 
@@ -190,7 +190,7 @@ def converged(body: Object) -> bool:
     if not not_deleted(body):
         return False
     generation = _meta(body).get("generation")
-    return any(_is_true_at(condition, "Ready", generation) for condition in conditions_of(body))
+    return any(_is_true_at(condition, "Ready", generation) for condition in raw_conditions(body))
 
 
 def unreported(body: Object) -> bool:
@@ -198,13 +198,13 @@ def unreported(body: Object) -> bool:
     generation = _meta(body).get("generation")
     return not any(
         _is_ready_type(condition) and condition.get("observedGeneration") == generation
-        for condition in conditions_of(body)
+        for condition in raw_conditions(body)
     )
 
 
 def unmet_reasons(body: Object) -> frozenset[str]:
     """Returns the reasons of an order's False sub-conditions. A deleted order has none, as they are outdated."""
-    conditions = conditions_of(body) if not_deleted(body) else ()
+    conditions = raw_conditions(body) if not_deleted(body) else ()
     return frozenset(
         str(condition.get("reason"))
         for condition in conditions
@@ -223,7 +223,7 @@ def _is_ready_type(condition: dict[str, Any]) -> bool:
 
 
 def _ready_facts(body: Object) -> object:
-    ready = filter(_is_ready_type, conditions_of(body))
+    ready = filter(_is_ready_type, raw_conditions(body))
     return [[condition.get(field) for field in ("status", "reason", "message")] for condition in ready]
 
 

@@ -183,7 +183,7 @@ def _oldest(orders: Iterable[tuple[OrderRef, OrderState]]) -> dict[tuple[str, st
 
 
 def _condition(body: Object, type_: str) -> dict[str, Any]:
-    return next((condition for condition in changes.conditions_of(body) if condition.get("type") == type_), {})
+    return next((condition for condition in changes.raw_conditions(body) if condition.get("type") == type_), {})
 
 
 def _epoch_seconds(stamp: object) -> float:

@@ -80,7 +80,8 @@ RELEASE_CLAIMS = Stage("delete the order's claims")
 class Removal:
     """The teardown of a deleted order. Its finalizer stays until every stage has ended.
 
-    activity     the activity type that runs the stages in order
+    activity     the activity type that runs the stages
+    stages       each waits for the one before it, unless that one returns `blocks=False`
     when_frozen  an order gets the finalizer even before its plane has consented
     """
 
