@@ -268,7 +268,7 @@ async def test_a_reserved_type_and_its_aliases_are_refused_although_the_catalog_
 
 @story_test
 async def test_the_name_of_the_identity_service_is_refused(story):
-    await story.order(story.one, serviceName="Keystone", endpoints=endpoints("public"))
+    await story.order(story.one, serviceType="dns", serviceName="Keystone", endpoints=endpoints("public"))
     await story.turns(12, 1)
     reason, message = await reported(story, story.one)
     assert (reason, "reserves the service name 'Keystone'" in message) == ("ServiceCollision", True)
