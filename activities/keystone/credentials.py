@@ -77,7 +77,7 @@ async def provision(
 
 
 async def suspend(ctx: StepContext, refusal: Verdict) -> Decision:
-    """Reports the refusal, and stops K-ORC if it is at work with the user's login."""
+    """Reports this False condition, and withdraws the user's login from K-ORC if K-ORC is still using it."""
     async with await ctx.projection() as projection:
         await projection.get(ctx.children.child(SECRET, LOGIN))
         if projection.seen.children:
@@ -110,7 +110,7 @@ async def read(ctx: StepContext, projection: Projection) -> None:
 
 
 async def request_credential(ctx: StepContext, generation: int) -> None:
-    """Requests the generation after this one, and after any that has failed."""
+    """Requests a new application credential for `rotate`, numbered above `generation` and above any failed one."""
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_APPLICATION_CREDENTIAL,))
     existing = ctx.children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, projection.seen)

@@ -17,7 +17,7 @@ from workflows.reconcile.question import Inspected, Inspecting
 
 @implements(KEYSTONE)
 async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
-    """Begins or continues the question if one is due, records its answer, and reports the recorded findings."""
+    """Asks Keystone, if that is due, whether the order's resources were changed by hand, and reports such changes."""
     assert ctx.kind.inspection is not None, "only a kind that declares it is inspected"
     inquiry = decide.Inquiry(request, ctx.kind.inspection, ctx.children)
     kinds = {children.resource for children in ctx.kind.children}.intersection(decide.KINDS)

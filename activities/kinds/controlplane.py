@@ -182,7 +182,7 @@ async def _bundle(ctx: StepContext) -> str:
 
 
 async def _without_login(ctx: StepContext, fault: Verdict) -> Decision:
-    """Reports the fault, and ends a probe that K-ORC is still repeating."""
+    """Reports a missing or invalid admin login, and deletes the probes that K-ORC may still be retrying."""
     children = ctx.children
     async with await ctx.projection() as projection:
         await projection.get(manifests.probe(children), manifests.search(children))

@@ -16,7 +16,7 @@ from workflows.reconcile.order import OrderRef
 async def find_orders(management: Cluster, kind: OrderKind, lockout: Lockout, *, with_traces: bool) -> list[OrderRef]:
     """Returns the namespace's orders of this kind that have a claim, or a child that gives access.
 
-    with_traces  also finds an order by what is left of an unfinished cutoff, which includes Secrets
+    with_traces  also lists the kinds in each cutoff's `traces`, such as Secrets, to find an unfinished revocation
     """
     child_kinds = [cutoff.child for cutoff in kind.cutoffs]
     if with_traces:

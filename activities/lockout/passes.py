@@ -49,7 +49,7 @@ class Passes:
         self._management = runner.clusters.management
 
     async def run(self, lockout: Lockout, planes: Sequence[ControlPlane]) -> list[Access]:
-        """Makes the writes that are due, and returns the state of each access.
+        """Runs all cutoffs of the namespace's orders once, and returns the state of each user, role or other access.
 
         A failure that concerns one order leaves its access pending. Raises `Moved` if the request has changed.
 

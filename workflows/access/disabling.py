@@ -68,7 +68,7 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
 
 
 def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
-    """Enables the resource if the lockout has disabled it. The record is removed last."""
+    """Enables the resource if the lockout has disabled it, and then removes the lockout's annotations."""
     before = recorded(child)
     if before is Before.GONE:
         return impossible(what, "It is gone from Keystone.")
@@ -107,7 +107,7 @@ def is_in_doubt(child: Child) -> bool:
 
 
 def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Progress:
-    """Adds the deletion of this module's imports once nothing is pending."""
+    """Returns `progress`, with the deletion of the lockout's imports added once nothing is pending."""
     if progress.linger:
         return progress
     suffixes = (_HELPER + answers.PROBE, _HELPER + answers.ANSWER)
@@ -149,10 +149,10 @@ def _state_to_record(child: Child, reported: Child) -> Before:
 
 
 def _is_missing(body: Body, children: Manifests, seen: Seen) -> bool:
-    """True if the import has found nothing, or if its proof is still there from such a result."""
+    """True if the import `body` has found nothing, or is being repeated because it had found nothing."""
     probe = seen.of(body)
     if probe is None:
-        return seen.of(_proof_of(body, children)) is not None
+        return seen.of(_proof_of(body, children)) is not None  # a proof is created only after an empty result
     is_current = decide_spec(body, children.marks, seen).ready
     return is_current and korc.read_probe(probe) is korc.Probe.ABSENT
 

@@ -49,7 +49,7 @@ def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
 
 
 def _gives_access(user: Child, seen: Seen) -> bool:
-    """False for a foreign user, and for one whose password was never delivered."""
+    """True if the tenant can have this user's password: the user is the order's own, and has its real name."""
     if adoption.is_kept(user) or adoption.has_adopted_foreign(user, seen.ids):
         return False
     if adoption.is_interim(user):

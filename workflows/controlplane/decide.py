@@ -65,7 +65,7 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
 
 
 def decide_cleanup(probing: Probing, seen: Seen) -> Removing:
-    """Removes the probes that have shown the login to work, and the Secrets of other logins."""
+    """Deletes the probes after they have succeeded, and the Secrets from which earlier logins were probed."""
     children = probing.children
     writes = probe.remove_probes(children, seen)
 

@@ -140,7 +140,10 @@ def has_other_url(plane: ControlPlane, document: str) -> bool:
 
 
 def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: Seen) -> Verdict | None:
-    """Refuses a login that K-ORC's Secrets cannot receive. `content` has the fingerprint of each value."""
+    """Returns a False condition if one of K-ORC's Secrets is being deleted, or is foreign and has another login.
+
+    content  the fingerprint of each value that the Secrets should have
+    """
     for body in manifests.korcs_logins(children):
         live = seen.of(body)
         if live is None:

@@ -58,7 +58,7 @@ def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdi
 
 
 def reference_running(condition: str, lease: Body | None, now: datetime) -> Verdict | None:
-    """Refuses the plane while CobaltCore renews this Lease."""
+    """Returns a False condition while CobaltCore's operator is running, as its leader election's Lease shows."""
     if lease is None:
         return None
     spec = lease.get("spec") or {}

@@ -306,7 +306,7 @@ def _is_replaced(plain: Child, successor: Child | None) -> bool:
 
 
 def _hand_over(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:
-    """Detaches a plain child that has its successor's endpoint, or that has no id and could adopt it."""
+    """Detaches a plain child whose deletion could remove the regional child's endpoint, or returns None."""
     plain = entry.own(entry.endpoint(declared), seen)
     successor = _successor(entry, declared, seen)
     if plain is None or successor is None or _is_replaced(plain, successor):

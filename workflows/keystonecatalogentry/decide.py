@@ -107,7 +107,7 @@ def decide(order: EntryOrder, seen: Seen) -> Decision:
 
 
 def _could_make(children: Manifests, child: Child) -> bool:
-    """True if some spec leads to this child."""
+    """True if a KeystoneCatalogEntry with some spec would create a child of this name."""
     suffix = child.metadata.name.removeprefix(children.marks.prefix)
     if suffix in ("service", "region") or suffix.endswith(answers.PROBE):
         return True
@@ -147,7 +147,7 @@ def _type_before_first_endpoint(order: EntryOrder, seen: Seen) -> ChildState:
 
 
 def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Seen) -> list[Write]:
-    """Deletes the searches for the type once the Service or the first endpoint that they were made for exists."""
+    """Deletes the imports that searched for the service type, once the Service exists and no check is open."""
     children = order.entry.children
     unsettled = any(state.phase in (Phase.REFUSED, Phase.COLLISION, Phase.PROBING) for state in states)
     if unsettled or seen.of(order.entry.service) is None:

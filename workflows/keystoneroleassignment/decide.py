@@ -155,7 +155,7 @@ def _check_kinds_are_served(role: str, group: Group | None, seen: Seen) -> Verdi
 
 
 def _could_make(children: Manifests, child: Child) -> bool:
-    """True if some spec leads to this child."""
+    """True if a KeystoneRoleAssignment with some spec would create a child of this kind and name."""
     name = child.metadata.name
     return _SUFFIXES.get(child.kind) == name.removeprefix(children.marks.prefix) or name.endswith(PROBE)
 
@@ -185,7 +185,7 @@ def _imports_another_role(role: str, children: Manifests, seen: Seen) -> bool:
 
 
 def _remove_leftovers(children: Manifests, unknown_children: Sequence[Child], seen: Seen) -> Decision:
-    """Removes the children of an earlier order of this name. Those that no spec leads to stay if they can."""
+    """Removes the children of an earlier order of this name. Children unknown to this kind stay if they can."""
     own_names = {children.name(suffix) for suffix in _SUFFIXES.values()}
     kept = unknown.names_to_keep(unknown_children, must_go=lambda name: name in own_names)
     removing = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: name in kept)

@@ -55,7 +55,7 @@ def decide_group(group: Group, assignment: Body, children: Manifests, seen: Seen
 
 
 def imports_another(group: Group, children: Manifests, seen: Seen) -> bool:
-    """True if one of the order's imports has searched for another name."""
+    """True if the order's import of the group, or of its domain, searches for a name other than the ordered one."""
     for wanted in (manifests.domain(children, group), manifests.group(children, group)):
         live = seen.of(wanted)
         if live is not None and children.marks.own(live.metadata):

@@ -22,7 +22,7 @@ def in_keystone(
     """Returns the `inspection` of a kind that reports changes by hand in Keystone on `condition`.
 
     catalog  the condition for services and endpoints, if it is another
-    serves   given a child and the order's prefix, returns False if no spec leads to that child. It is then skipped
+    serves   given a child and the order's prefix, returns False for a child that the kind never creates
     """
 
     def condition_of(child: Child, prefix: str) -> str:
