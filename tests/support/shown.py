@@ -6,7 +6,7 @@ masked on both sides. Any run of blanks and line breaks matches any other, so a 
 
 To get output for pasting, point your shell at a stack and run
 
-    COLUMNS=100 .venv/bin/python -m tests.support.shown docs/how-to/rotate.md [--write]
+    COLUMNS=88 .venv/bin/python -m tests.support.shown docs/how-to/rotate.md [--write]
 
 That runs the page's commands with your environment and prints the output of each block. With `--write`, it also
 replaces the page's `text` blocks that differ.

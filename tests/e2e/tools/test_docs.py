@@ -41,8 +41,8 @@ FOR_TENANTS = {
 }
 FOR_SERVICES = {KINDS / "keystoneservice.md", KINDS / "credentialrotation.md"}
 """The pages whose reader also has the role `c5c3-orders-services-edit`."""
-TENANTS_TERMINAL = {"OS_CLIENT_CONFIG_FILE": "", "COLUMNS": "100"}
-"""A tenant has no administrator's clouds.yaml. The pages show the output for 100 columns."""
+TENANTS_TERMINAL = {"OS_CLIENT_CONFIG_FILE": "", "COLUMNS": "88"}
+"""A tenant has no administrator's clouds.yaml. The site shows 88 columns without scrolling."""
 RUN_BY_OTHER_TESTS = {TUTORIAL, *ORDER_KINDS, HOW_TO / "take-access-away.md"}
 PAGES = [page for page in pages() if steps(page) and page not in RUN_BY_OTHER_TESTS]
 DEMONSTRATION = (
