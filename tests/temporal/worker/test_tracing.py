@@ -154,11 +154,11 @@ def test_a_late_attempt_is_a_root_linked_to_its_signal() -> None:
     info = ActivityEnvironment.default_info()
     fresh = dataclasses.replace(info, scheduled_time=datetime.now(UTC))
     late = dataclasses.replace(info, scheduled_time=datetime.now(UTC) - timedelta(hours=3))
-    assert tracing._place(fresh, signal_context) == (signal_context, [])
-    context, (link,) = tracing._place(late, signal_context)
+    assert tracing._parent_and_links(fresh, signal_context) == (signal_context, [])
+    context, (link,) = tracing._parent_and_links(late, signal_context)
     assert trace.get_current_span(context).get_span_context().is_valid is False
     assert link.context.trace_id == 1
-    assert tracing._place(late, tracing._context({})) == ({}, [])
+    assert tracing._parent_and_links(late, tracing._context({})) == ({}, [])
 
 
 def test_a_header_that_cannot_be_read_is_no_header() -> None:
