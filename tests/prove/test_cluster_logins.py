@@ -84,7 +84,7 @@ def worker_settings(here: Stack, config: Path) -> dict[str, str]:
     }
 
 
-async def test_a_person_answers_a_plugin_that_knows_the_cluster(servers: Stack, tmp_path: Path) -> None:
+async def test_login_plugin_gets_the_cluster_info_and_can_prompt_a_person(servers: Stack, tmp_path: Path) -> None:
     plugin = Plugin(tmp_path)
     plugin.returns(token=(await new_token(servers))[0])
     extensions = [{"name": "client.authentication.k8s.io/exec", "extension": {"shootRef": {"name": "one"}}}]
@@ -106,7 +106,7 @@ async def test_a_person_answers_a_plugin_that_knows_the_cluster(servers: Stack, 
     assert plugin.runs == [{"interactive": True, "cluster": cluster}]
 
 
-async def test_a_workers_prompt_goes_to_its_terminal_and_not_to_its_log(servers: Stack, tmp_path: Path) -> None:
+async def test_login_plugin_prompts_on_the_workers_terminal_and_not_in_its_log(servers: Stack, tmp_path: Path) -> None:
     plugin = Plugin(tmp_path)
     plugin.returns(token=(await new_token(servers))[0])
     (tmp_path / "config").write_text(content(servers, plugin.user()))
@@ -119,7 +119,7 @@ async def test_a_workers_prompt_goes_to_its_terminal_and_not_to_its_log(servers:
     assert PROMPT not in worker.log()
 
 
-async def test_parallel_requests_share_one_renewal(servers: Stack, tmp_path: Path) -> None:
+async def test_parallel_requests_share_one_login_renewal(servers: Stack, tmp_path: Path) -> None:
     token, bound = await new_token(servers)
     plugin = Plugin(tmp_path)
     plugin.returns(token=token)
@@ -170,7 +170,7 @@ async def test_a_rotated_ca_is_read_again(
         await asyncio.gather(*(cluster.list(KEYSTONE_PROJECT) for _ in range(20)))
 
 
-async def test_a_registrations_new_ca_is_used_at_once(servers: Stack) -> None:
+async def test_new_ca_in_a_cluster_registration_is_used_at_once(servers: Stack) -> None:
     token, _ = await new_token(servers, "target")
 
     async def register() -> None:
@@ -206,7 +206,7 @@ async def test_a_worker_is_not_ready_until_it_has_the_new_ca(servers: Stack, tmp
         await worker.kill()
 
 
-async def test_run_asks_once_in_its_terminal_and_outlives_a_rotation(servers: Stack, tmp_path: Path) -> None:
+async def test_run_prompts_for_the_login_once_and_survives_a_ca_rotation(servers: Stack, tmp_path: Path) -> None:
     """It has three clients. This test is the last, because the Lease of `run` keeps workers from starting."""
     plugin = Plugin(tmp_path)
     plugin.returns(token=(await new_token(servers))[0])

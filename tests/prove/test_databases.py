@@ -141,7 +141,7 @@ Fault = Callable[[], Awaitable[None]]
 
 
 @pytest.mark.row("M01", "M13", "M23", "M24", "M25")
-async def test_a_batch_amid_kills_and_a_sealed_openbao_is_served_and_taken_back_whole(
+async def test_batch_is_served_and_fully_deleted_despite_kills_and_a_sealed_openbao(
     real_stack: Stage, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Both programs and OpenBao are killed or sealed, amid the provisioning and amid the deletion."""

@@ -125,7 +125,7 @@ async def test_every_tenant_has_a_store_that_is_valid(real_stack: Stage, namespa
     assert (ready["status"], ready["reason"], ready["message"]) == ("True", "Valid", "store validated")
 
 
-async def test_a_whole_secret_goes_there_and_two_of_its_keys_come_back(parcel: DeliveryState) -> None:
+async def test_whole_secret_is_pushed_and_two_of_its_keys_are_fetched(parcel: DeliveryState) -> None:
     await parcel.push("1")
     version = await parcel.pushed()
     assert (await parcel.stored() or {})["data"] == {
@@ -142,7 +142,7 @@ async def test_a_whole_secret_goes_there_and_two_of_its_keys_come_back(parcel: D
     assert (owner["kind"], owner["name"], owner["controller"]) == ("ExternalSecret", f"{parcel.name}-credentials", True)
 
 
-async def test_an_annotation_pushes_at_once_and_another_fetches_at_once(parcel: DeliveryState) -> None:
+async def test_changed_annotations_trigger_an_immediate_push_and_fetch(parcel: DeliveryState) -> None:
     """Nothing else does within the hour: the source is not watched, and neither is OpenBao."""
     await parcel.push("1")
     first = await parcel.pushed()
@@ -162,7 +162,7 @@ async def test_an_annotation_pushes_at_once_and_another_fetches_at_once(parcel: 
     await until(parcel.delivered, lambda data: data["password"] == "two", 10)
 
 
-async def test_the_deletion_takes_data_and_metadata_back(parcel: DeliveryState) -> None:
+async def test_deleting_the_push_secret_removes_data_and_metadata_from_openbao(parcel: DeliveryState) -> None:
     await parcel.push("1")
     await parcel.fetch(f"1/{await parcel.pushed()}")
     await until(parcel.delivered, bool, 10)
@@ -173,7 +173,7 @@ async def test_the_deletion_takes_data_and_metadata_back(parcel: DeliveryState) 
     await until(parcel.delivered, lambda data: data == {}, 20)
 
 
-async def test_the_version_reached_tells_what_was_pushed(parcel: DeliveryState) -> None:
+async def test_synced_resource_version_identifies_the_completed_push(parcel: DeliveryState) -> None:
     """Ready stays True while a push is due. The synced version identifies the push without extra state."""
     await parcel.push("1")
     await parcel.pushed()
@@ -191,7 +191,7 @@ async def test_the_version_reached_tells_what_was_pushed(parcel: DeliveryState) 
     )
 
 
-async def test_a_strangers_secret_of_the_targets_name_is_taken_over(parcel: DeliveryState) -> None:
+async def test_external_secret_takes_over_a_foreign_secret_with_its_targets_name(parcel: DeliveryState) -> None:
     """It is adopted silently and deleted with the ExternalSecret, so the product must check first."""
     theirs = planes.secret(NAMESPACE, f"{parcel.name}-credentials", password="theirs", other="kept?")
     await kube.apply(parcel.stack, "management", [theirs])
@@ -212,7 +212,7 @@ async def test_a_delivered_clouds_yaml_logs_in(real_stack: Stage) -> None:
     assert await real_stack.keystone.login_with(wrong) is None
 
 
-async def test_what_somebody_else_stored_is_not_overwritten(parcel: DeliveryState) -> None:
+async def test_push_does_not_overwrite_foreign_data_in_openbao(parcel: DeliveryState) -> None:
     await asyncio.to_thread(parcel.bao.write_data, f"kv-v2/data/{parcel.key}", data={"data": {"password": "theirs"}})
     await parcel.push("1")
     seen = await until(lambda: parcel.get(PUSHES, "backup"), lambda seen: bool(condition(seen, "Ready")), 10)

@@ -48,7 +48,7 @@ def in_a_folder(tmp_path_factory: pytest.TempPathFactory) -> Stage:
 
 
 @pytest.mark.timeout(1200)
-def test_the_steps_make_both_programs_in_a_clean_virtual_environment(in_a_folder: Stage) -> None:
+def test_dockerfile_steps_install_both_programs_in_a_clean_virtual_environment(in_a_folder: Stage) -> None:
     root = in_a_folder.root
     python = str(root / in_a_folder.entrypoint[0].lstrip("/"))
     installed = {path.name.split("-")[0] for path in root.glob("opt/c5c3/lib/*/site-packages/*.dist-info")}
@@ -127,7 +127,7 @@ def in_a_pod(stage: Stage, program: str, **env: str) -> subprocess.CompletedProc
 
 
 @pytest.mark.timeout(1800)
-def test_the_steps_make_both_programs_in_a_debian_root(in_debian: Stage) -> None:
+def test_dockerfile_steps_install_both_programs_in_a_debian_root(in_debian: Stage) -> None:
     """They run without this machine's Python, and report a bad setting or pod in one sentence."""
     for program in ("worker", "watcher"):
         done = in_a_pod(in_debian, program, C5C3_LOG_LEVEL="loud")

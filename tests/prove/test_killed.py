@@ -21,7 +21,9 @@ SOME = max(4, ORDERS // 10)
 
 @pytest.mark.row("T10")
 @pytest.mark.parametrize("part", ["watcher", "temporal"])
-async def test_orders_written_while_it_is_dead_are_served(here: Stack, batch: str, part: str) -> None:
+async def test_orders_written_while_a_component_is_down_are_served_after_its_restart(
+    here: Stack, batch: str, part: str
+) -> None:
     """Before its death, at it, and during it; and an order that is deleted during it goes."""
     names = [f"{batch}-{number}" for number in range(SOME)]
     async with Desk(here) as desk:

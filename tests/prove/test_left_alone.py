@@ -108,12 +108,12 @@ async def _delete(here: Stack, namespace: str, name: str) -> None:
 
 
 @pytest.mark.row("S22")
-def test_a_converged_order_costs_no_request(alone: LeftAlone) -> None:
+def test_idle_ready_order_causes_no_api_request(alone: LeftAlone) -> None:
     assert [str(request) for request in alone.requests] == []
 
 
 @pytest.mark.row("S22")
-def test_a_converged_order_costs_no_event(alone: LeftAlone) -> None:
+def test_idle_ready_order_adds_no_history_event(alone: LeftAlone) -> None:
     assert alone.converged[1] == alone.converged[0]
 
 
@@ -123,11 +123,11 @@ def test_a_wait_adds_no_history(alone: LeftAlone) -> None:
 
 
 @pytest.mark.row("T05")
-def test_a_wait_says_what_it_is_for_and_when_it_looks_again(alone: LeftAlone) -> None:
+def test_wait_shows_its_cause_and_the_time_of_the_next_poll(alone: LeftAlone) -> None:
     assert alone.attempts[1] > alone.attempts[0]
     assert alone.condition in alone.words
     assert "next look in" in alone.words
 
 
-def test_a_wait_ends_by_itself(alone: LeftAlone) -> None:
+def test_waiting_order_becomes_ready_without_a_signal(alone: LeftAlone) -> None:
     assert alone.ready_by_itself

@@ -76,7 +76,9 @@ async def outlived(database: Database) -> None:
     await asyncio.sleep(LIFETIME / 2)
 
 
-async def test_through_rotations(service: Service, database: Database) -> None:
+async def test_rotations_never_interrupt_database_logins_and_cause_only_keystone_refusals(
+    service: Service, database: Database
+) -> None:
     for _ in range(10):
         async with logging_in("rotation", service, database) as (keystone, mariadb):
             await rotated(service)
@@ -86,7 +88,9 @@ async def test_through_rotations(service: Service, database: Database) -> None:
 
 
 @pytest.mark.parametrize("part", PARTS)
-async def test_through_an_outage(real_stack: Stage, service: Service, database: Database, part: str) -> None:
+async def test_logins_fail_only_during_an_outage_of_the_backend_that_they_need(
+    real_stack: Stage, service: Service, database: Database, part: str
+) -> None:
     async with logging_in(f"outage of {part}", service, database) as (keystone, mariadb):
         began = time.time()
         await real_stack.kill(part)
@@ -103,7 +107,7 @@ async def test_through_an_outage(real_stack: Stage, service: Service, database: 
 
 
 @pytest.mark.parametrize("part", ["openbao", "external-secrets"])
-async def test_through_a_rotation_in_an_outage(
+async def test_logins_keep_working_through_a_rotation_during_an_outage(
     real_stack: Stage, service: Service, database: Database, part: str
 ) -> None:
     before = await service.credentials()
@@ -117,7 +121,9 @@ async def test_through_a_rotation_in_an_outage(
     assert mariadb.failures == []
 
 
-async def test_while_a_replica_is_down_for_longer_than_a_credential_lives(service: Service, database: Database) -> None:
+async def test_logins_keep_working_while_a_replica_is_down_longer_than_a_credential_lives(
+    service: Service, database: Database
+) -> None:
     async with (
         short_lived(database),
         logging_in("replica down", service, database) as (keystone, mariadb),
@@ -127,7 +133,9 @@ async def test_while_a_replica_is_down_for_longer_than_a_credential_lives(servic
     assert (keystone.failures, mariadb.failures) == ([], [])
 
 
-async def test_through_a_renewed_authority_of_openbao(real_stack: Stage, service: Service, database: Database) -> None:
+async def test_logins_keep_working_through_a_renewal_of_openbaos_ca(
+    real_stack: Stage, service: Service, database: Database
+) -> None:
     """The stores get new certificates by hand, as the operating page describes. The orders' certificate does not."""
     here = real_stack.stack
     async with short_lived(database), logging_in("renewed authority", service, database) as (keystone, mariadb):

@@ -26,7 +26,7 @@ KILLS = ((0.05, "worker"), (0.30, "watcher"), (0.50, "worker"))
 
 
 @pytest.mark.row("T09", "T10")
-async def test_as_many_projects_as_orders_whoever_is_killed(
+async def test_each_order_gets_exactly_one_project_although_both_programs_are_killed(
     here: Stack, batch: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     names = [f"{batch}-{number}" for number in range(ORDERS)]

@@ -102,7 +102,7 @@ def order_role(bank: Bank, schema: str) -> tuple[str, dict[str, Any]]:
     return f"order.{bank.plane}.reports-12345678-database", body
 
 
-async def test_credentials_of_an_order_are_for_its_planes_namespace_alone(bank: Bank) -> None:
+async def test_only_the_planes_namespace_can_read_an_orders_database_credentials(bank: Bank) -> None:
     schema = f"{bank.plane.replace('-', '_')}_reports"
     twin = schema.replace("_", "x", 1)  # what an unescaped _ would let in
     await asyncio.to_thread(
@@ -137,7 +137,7 @@ async def test_credentials_of_an_order_are_for_its_planes_namespace_alone(bank: 
     await asyncio.to_thread(mariadb.execute, bank.stack, *drop)
 
 
-async def test_a_plane_reads_its_own_keystone_role_alone(bank: Bank) -> None:
+async def test_plane_can_read_only_its_own_keystone_database_credentials(bank: Bank) -> None:
     schema = bank.plane.replace("-", "_")
     await asyncio.to_thread(mariadb.execute, bank.stack, (f"CREATE DATABASE IF NOT EXISTS `{schema}`", ()))
     client = await bank.login(bank.plane, "keystone-db-creds", "keystone-db")
@@ -161,7 +161,7 @@ async def test_a_role_of_an_order_cannot_use_another_planes_connection(bank: Ban
     root.delete(f"database/mariadb/roles/{role}")
 
 
-async def test_a_role_is_for_its_account_and_its_cluster(bank: Bank) -> None:
+async def test_auth_role_refuses_another_service_account(bank: Bank) -> None:
     with pytest.raises(hvac.exceptions.VaultError, match="not authorized"):
         await bank.login(bank.plane, "order-db-creds", "eso-tenant")
 
@@ -174,7 +174,7 @@ async def test_a_role_is_for_its_account_and_its_cluster(bank: Bank) -> None:
         "ci-12345678-applicationcredential/service-accounts/application-credential",
     ],
 )
-async def test_a_tenant_writes_and_deletes_its_own_accounts_alone(bank: Bank, backup: str) -> None:
+async def test_tenant_can_write_and_delete_only_its_own_backups(bank: Bank, backup: str) -> None:
     client = await bank.login(bank.plane, "eso-tenant-auth", "eso-tenant")
     own = f"openstack/keystone/{bank.plane}/{backup}"
     client.write_data(f"kv-v2/data/{own}", data={"data": {"password": "x"}})
@@ -189,7 +189,7 @@ async def test_a_tenant_writes_and_deletes_its_own_accounts_alone(bank: Bank, ba
             client.read(path)
 
 
-async def test_former_passwords_can_be_deleted_under_another_installers_policy(bank: Bank) -> None:
+async def test_old_backups_can_be_deleted_under_another_installers_tenant_policy(bank: Bank) -> None:
     root, policy, role = bank.connection.client(), "sys/policies/acl/eso-tenant", f"auth/{MANAGEMENT}/role/eso-tenant"
     ours, before = root.read(policy)["data"]["policy"], root.read(role)["data"]
     assert before["token_policies"] == ["eso-tenant"]

@@ -27,7 +27,7 @@ RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
 
 @pytest.mark.parametrize("older", [False, True], ids=["current", "older than a rotation"])
 @pytest.mark.parametrize("status", [False, True], ids=["without status", "with status"])
-async def test_restored_orders_are_served_and_leave_nothing(
+async def test_orders_restored_from_a_backup_are_served_and_their_deletion_leaves_nothing(
     real_stack: Stage, tenants: Tenants, register: Callable[..., Service], status: bool, older: bool
 ) -> None:
     """A CredentialRotation is left out, because its page says to delete it once it is done."""

@@ -14,7 +14,7 @@ from tests.support.stack.vhosts import needs_broker
 pytestmark = [pytest.mark.timeout(1800), needs_broker]
 
 
-async def test_the_access_stays_ended_after_restarts_and_the_orders_can_be_deleted(real_stack, tmp_path):
+async def test_lockout_survives_restarts_and_the_orders_can_still_be_deleted(real_stack, tmp_path):
     async with whole_tenant(real_stack, tmp_path) as tenant:
         await tenant.shell.run(f"c5c3-orders pause {tenant.vhost.workflow_id}")
         before = await tenant.delivered()
@@ -49,7 +49,7 @@ async def test_the_access_ends_while_the_tenants_cluster_is_down(real_stack, tmp
         assert await tenant.accepted(await tenant.delivered()) == set(before)
 
 
-async def test_a_revoke_during_an_outage_of_keystone_ends_after_it(real_stack, tenants, tmp_path):
+async def test_revoke_during_a_keystone_outage_completes_after_the_outage(real_stack, tenants, tmp_path):
     tenant, shell = tenants(), Shell(real_stack, tmp_path)
     await tenant.ready()
     async with real_stack.without("keystone"):
@@ -60,7 +60,7 @@ async def test_a_revoke_during_an_outage_of_keystone_ends_after_it(real_stack, t
     await _ends_and_comes_back(tenant, shell)
 
 
-async def test_a_plane_with_a_restricted_admin_credential(real_stack, plane, tmp_path):  # noqa: F811
+async def test_revoke_and_undo_work_with_a_restricted_admin_credential(real_stack, plane, tmp_path):  # noqa: F811
     tenant = Tenant(real_stack, unique("tenant"), plane=plane)
     await tenant.ready()
     await _ends_and_comes_back(tenant, Shell(real_stack, tmp_path))

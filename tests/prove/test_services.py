@@ -137,7 +137,7 @@ async def made(stage: Stage, count: int) -> AsyncIterator[Batch]:
 
 
 @pytest.mark.row("T09", "T10", "S15")
-async def test_a_batch_with_kills_is_served_and_taken_back_whole(
+async def test_batch_is_served_and_fully_deleted_despite_kills(
     real_stack: Stage, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Both programs and both controllers are killed, amid the provisioning and amid the deletion."""
@@ -188,7 +188,7 @@ OUTAGES = {
 
 @pytest.mark.row("A06", "S24", "A17")
 @pytest.mark.parametrize("part", list(OUTAGES))
-async def test_an_outage_amid_a_batch_is_said_by_every_order_and_heals_without_a_hand(
+async def test_every_waiting_order_reports_an_outage_and_recovers_unattended(
     real_stack: Stage, part: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Half of the batch is ordered before it and half in it; within a minute each that waits says on what."""
@@ -232,7 +232,7 @@ async def _silent(batch: Batch, words: str) -> dict[str, str]:
 
 
 @pytest.mark.row("S15")
-async def test_a_namespace_that_is_deleted_goes_with_its_registration(real_stack: Stage) -> None:
+async def test_deleting_a_namespace_removes_its_keystoneservice_from_keystone(real_stack: Stage) -> None:
     """Its store goes in the same moment, and External Secrets can take nothing back of OpenBao any more (D4)."""
     plane = Plane(unique("cp"), unique("plane"))
     spec: Object = {

@@ -18,7 +18,9 @@ from tests.support.stack.stage import Order, Stage, until
 pytestmark = pytest.mark.timeout(1800)
 
 
-async def test_new_orders_are_served_beside_a_silent_cluster(real_stack: Stage, place: Callable[..., Order]) -> None:
+async def test_new_orders_are_served_while_a_target_cluster_does_not_respond(
+    real_stack: Stage, place: Callable[..., Order]
+) -> None:
     async def to_ready(delay: float) -> float:
         await asyncio.sleep(delay)
         began = time.monotonic()

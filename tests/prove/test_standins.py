@@ -102,7 +102,7 @@ async def scenery(place: Place, unique: str) -> None:
     await place.apply(password, domain, project, user, role, assignment(place, "ra", "p", "u", "r"))
 
 
-async def test_an_assignment_looks_as_korcs_does(place: Place) -> None:
+async def test_role_assignment_standin_reports_the_same_status_as_korc(place: Place) -> None:
     await scenery(place, place.namespace)
     seen = await place.wait(f"roleassignments.{KORC}", "ra", "Available")
     assert conditions(seen) == {
@@ -135,7 +135,7 @@ async def test_an_assignment_looks_as_korcs_does(place: Place) -> None:
         assert await keystone.users(f"u-{place.namespace}") == []
 
 
-async def test_an_assignment_waits_for_all_that_is_missing(place: Place) -> None:
+async def test_assignment_names_every_missing_reference_that_it_waits_for(place: Place) -> None:
     await place.apply(assignment(place, "ra", "p", "u", "r"))
     seen = await place.wait(f"roleassignments.{KORC}", "ra", "Progressing")
     waits = "\n".join(f"Waiting for {one} to be created" for one in ("Role/r", "User/u", "Project/p"))
@@ -147,7 +147,7 @@ async def test_an_assignment_waits_for_all_that_is_missing(place: Place) -> None
     await place.gone(f"roleassignments.{KORC}", "ra")
 
 
-async def test_a_used_user_is_held_until_its_assignment_goes(place: Place) -> None:
+async def test_user_in_use_cannot_be_deleted_until_its_assignment_is_gone(place: Place) -> None:
     await scenery(place, place.namespace)
     await place.wait(f"roleassignments.{KORC}", "ra", "Available")
     await place.delete(f"users.{KORC}", "u")
@@ -166,7 +166,7 @@ async def assigned(place: Place, user: str) -> int:
         return len(await keystone.assignments(user=user))
 
 
-async def test_a_role_stays_that_is_withdrawn_while_keystone_is_away(place: Place) -> None:
+async def test_role_withdrawn_while_keystone_is_down_stays_granted(place: Place) -> None:
     await scenery(place, place.namespace)
     seen = await place.wait(f"roleassignments.{KORC}", "ra", "Available")
     await stack.kill_part(place.stack, "keystone")
@@ -202,7 +202,7 @@ async def test_an_assignment_without_a_status_is_found_by_its_references(place: 
     await place.gone(f"roleassignments.{KORC}", "ra")
 
 
-async def test_the_guards_hold_over_a_restart(place: Place) -> None:
+async def test_deletion_guards_survive_a_restart_of_the_controller(place: Place) -> None:
     """A user in use is deleted while the controller is down. After the restart it must still count as used."""
     await scenery(place, place.namespace)
     await place.wait(f"roleassignments.{KORC}", "ra", "Available")
@@ -258,7 +258,7 @@ async def replicas(place: Place, ready: int) -> None:
     await kube.patch(*where, {"status": {"readyReplicas": ready}}, "status")
 
 
-async def test_a_database_waits_for_its_server_then_exists(place: Place) -> None:
+async def test_database_waits_for_its_server_and_then_creates_the_schema(place: Place) -> None:
     prefix = place.namespace.replace("-", "_")
     await server(place)
     await replicas(place, 0)
@@ -283,7 +283,7 @@ async def test_a_database_waits_for_its_server_then_exists(place: Place) -> None
     assert await schemas(place, prefix) == set()
 
 
-async def test_the_policy_at_the_deletion_counts(place: Place) -> None:
+async def test_cleanup_policy_at_deletion_time_decides_whether_the_schema_is_dropped(place: Place) -> None:
     prefix = place.namespace.replace("-", "_")
     await server(place)
     await place.apply(database("kept", f"{prefix}_kept", policy="Skip"), database("unset", f"{prefix}_u", policy=None))
@@ -317,7 +317,7 @@ async def test_a_deletion_waits_for_all_replicas_whatever_its_policy(place: Plac
     await asyncio.to_thread(mariadb.execute, place.stack, (schema, ()))
 
 
-async def test_a_dropped_schema_is_made_anew_and_empty(place: Place) -> None:
+async def test_dropped_schema_is_recreated(place: Place) -> None:
     name = f"{place.namespace.replace('-', '_')}_one"
     await server(place)
     await place.apply(database("one", name))
@@ -336,7 +336,7 @@ async def test_a_dropped_schema_is_made_anew_and_empty(place: Place) -> None:
     await place.gone(f"databases.{MARIADB}", "one")
 
 
-async def test_frozen_fields_are_refused_by_a_webhook_that_fails_closed(place: Place) -> None:
+async def test_webhook_refuses_edits_of_immutable_fields_and_fails_closed(place: Place) -> None:
     name = f"{place.namespace.replace('-', '_')}_one"
     await server(place)
     await place.apply(database("one", name))

@@ -39,7 +39,7 @@ def mounted(read: Read) -> Read:
     return late
 
 
-async def test_a_late_reader_is_never_refused_with_application_credentials(
+async def test_late_reader_of_the_secret_is_never_refused_with_application_credentials(
     tenants: Tenants, register: Callable[..., Service]
 ) -> None:
     tenant = tenants()

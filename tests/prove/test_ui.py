@@ -34,7 +34,7 @@ async def page(stage: Stage, workflow_id: str) -> str:
 
 
 @pytest.mark.row("T08")
-async def test_the_timeline_of_a_ready_order_shows_the_steps_that_made_it(
+async def test_timeline_of_a_ready_order_shows_its_provisioning_steps(
     real_stack: Stage, register: Register, tenants: Tenants, tmp_path: Path
 ) -> None:
     order = register("registry", catalog=catalog("public"), account=lambda name: account(name, "reader"))
@@ -55,7 +55,7 @@ async def test_the_timeline_of_a_ready_order_shows_the_steps_that_made_it(
 
 
 @pytest.mark.row("T08")
-async def test_a_database_that_waits_shows_what_for(real_stack: Stage) -> None:
+async def test_ui_shows_what_a_database_order_waits_for(real_stack: Stage) -> None:
     """A foreign Secret has the delivery's name. It is left alone until the test deletes it."""
     async with estate(real_stack) as ground, browser.opened() as window:
         order = ground.database(unique("reports"), policy="Delete")

@@ -183,7 +183,7 @@ def rewritten(orders: Orders) -> list[str]:
 
 
 @pytest.mark.parametrize("commit", RELEASES)
-async def test_orders_are_carried_on_by_an_upgrade_and_by_a_return(
+async def test_orders_keep_working_through_an_upgrade_and_a_downgrade(
     real_stack: Stage, estates: tuple[Estate, Estate], release: Path, commit: str
 ) -> None:
     stage, (steady, troubled) = real_stack, estates
@@ -264,7 +264,7 @@ async def unreported(stage: Stage, *children: str) -> AsyncIterator[None]:
 
 
 @pytest.mark.parametrize("commit", RELEASES[1:2])
-async def test_a_tenant_keeps_its_ids_and_credentials_and_half_made_orders_go_on(
+async def test_upgrade_keeps_a_tenants_ids_and_credentials_and_completes_half_made_orders(
     real_stack: Stage, release: Path, tenants: Tenants, register: Callable[..., Service], commit: str
 ) -> None:
     await install(real_stack, release)

@@ -54,7 +54,7 @@ def scripts(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.parametrize("source", ["wheel", "git"])
-async def test_it_serves_an_order_and_theirs_still_import(
+async def test_wheel_serves_an_order_beside_the_public_watcher_and_workflows_packages(
     source: str, wheel: Path, scripts: Path, real_stack: Stage, place: Callable[..., Order], tmp_path: Path
 ) -> None:
     here = real_stack.stack

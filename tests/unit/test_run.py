@@ -21,7 +21,7 @@ def test_make_test_repeats_nothing_and_has_one_stack_at_a_time():
     assert [phase for phase in run.TIERS["quick"] if phase.repeats or (phase.clusters and phase.processes > 1)] == []
 
 
-def test_a_test_that_passes_at_the_second_try_is_named():
+def test_test_that_passes_only_at_the_second_try_is_named_in_the_summary():
     first = run.Results(passed=["steady"], failed=["flaky", "broken", "not run again"])
     results = run.after_repeating(first, run.Results(passed=["flaky"], failed=["broken"]))
     assert run.summary(results, 61).splitlines()[1:] == [

@@ -45,7 +45,9 @@ NAMES = [f"{body['kind']}-{body['metadata']['name']}" for body in everything(reg
 
 
 @pytest.mark.parametrize("number", range(len(NAMES)), ids=NAMES)
-def test_a_child_is_taken_as_it_is(api: Api, namespace: str, number: int) -> None:
+def test_api_server_accepts_each_keystoneservice_child_without_dropping_a_field(
+    api: Api, namespace: str, number: int
+) -> None:
     child: Body = everything(here(registration(), namespace), FULL)[number]
     child = {**child, "kind": child["kind"].kind}
     version, plural = KINDS[child["kind"]]

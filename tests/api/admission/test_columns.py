@@ -127,7 +127,7 @@ SHORT_NAMES = {
 OURS = [d for d in definitions() if d["spec"]["group"] == "c5c3.io"]
 
 
-def test_every_kind_of_ours_has_expected_columns() -> None:
+def test_every_crd_has_an_entry_in_the_table_of_expected_columns() -> None:
     assert {d["spec"]["names"]["kind"] for d in OURS} == set(EXPECTED)
     assert len(OURS) + 1 == len(list(DEPLOY.glob("crds/**/*.yaml"))), "one file holds a policy instead"
 
@@ -156,7 +156,7 @@ def cells(api: Api, path: str, status: Object) -> Object:
 
 @pytest.mark.row("P12", "U30", "R23", "AC29", "CE21", "Q27", "CR19")
 @pytest.mark.parametrize("kind", EXPECTED)
-def test_columns(api: Api, namespace: str, kind: str) -> None:
+def test_kubectl_get_shows_the_expected_columns_and_cells(api: Api, namespace: str, kind: str) -> None:
     columns, _, status, row = EXPECTED[kind]
     with stored(api, namespace, kind) as path:
         table = api.request("GET", f"{path}/shown", accept=TABLE).body
@@ -185,18 +185,20 @@ def test_the_wide_table_shows_why_an_order_is_not_ready(api: Api, namespace: str
 
 
 @pytest.mark.parametrize("kind", [*SHORT_NAMES, "CredentialRotation"])
-def test_a_fresh_order_is_not_healthy_to_kstatus(api: Api, namespace: str, kind: str) -> None:
+def test_new_order_has_observed_generation_minus_one_so_kstatus_does_not_call_it_healthy(
+    api: Api, namespace: str, kind: str
+) -> None:
     with stored(api, namespace, kind) as path:
         assert api.request("GET", f"{path}/shown").body["status"] == {"observedGeneration": -1}
 
 
-def test_short_names(api: Api) -> None:
+def test_each_kind_is_served_with_its_expected_short_name(api: Api) -> None:
     served = api.request("GET", "/apis/c5c3.io/v1alpha1").body["resources"]
     assert {each["kind"]: name for each in served for name in each.get("shortNames", ())} == SHORT_NAMES
 
 
 @pytest.mark.parametrize("kind", ["KeystoneRoleAssignment", "KeystoneApplicationCredential"])
-def test_orders_are_selected_by_their_references(api: Api, namespace: str, kind: str) -> None:
+def test_field_selectors_find_orders_by_their_user_and_project_references(api: Api, namespace: str, kind: str) -> None:
     with stored(api, namespace, kind) as path:
         for user, project, count in (("reader", "reporting", 1), ("other", "reporting", 0), ("reader", "other", 0)):
             found = api.request("GET", path, fieldSelector=f"spec.userRef.name={user},spec.projectRef.name={project}")

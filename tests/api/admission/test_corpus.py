@@ -46,7 +46,9 @@ ELSE = pytest.mark.row("P11")
 
 
 @pytest.mark.parametrize("case", [pytest.param(c, id=c.id, marks=ROWS.get(c.corpus, ELSE)) for c in all_cases()])
-def test_corpus(api: Api, namespace: str, case: Case) -> None:
+def test_each_corpus_case_is_admitted_or_refused_with_the_expected_message(
+    api: Api, namespace: str, case: Case
+) -> None:
     path = plural_path(case.base["apiVersion"], case.plural, namespace)
     if case.wave == "create":
         _check(case, api.request("POST", path, case.after(case.base), **DRY))
@@ -62,7 +64,7 @@ def test_corpus(api: Api, namespace: str, case: Case) -> None:
         assert gone.ok, gone.message
 
 
-def test_a_full_plane_is_read_back_unharmed(api: Api, namespace: str) -> None:
+def test_plane_keeps_the_fields_that_its_crd_does_not_describe(api: Api, namespace: str) -> None:
     """Fields outside the subset must survive, because orders may run beside CobaltCore's planes."""
     unknown: Object = {"a": [1, {"b": None, "c": "x"}], "d": {"e": 1.5}}
     spec: Object = {

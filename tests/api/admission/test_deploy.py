@@ -153,19 +153,23 @@ def clusters(api: Api, target_api: Api) -> dict[str, Api]:
 
 
 @pytest.mark.parametrize(("cluster", "where"), EACH)
-def test_rights_are_exactly_these(clusters: dict[str, Api], cluster: str, where: Where) -> None:
+def test_operator_has_exactly_the_rights_in_the_expected_table(
+    clusters: dict[str, Api], cluster: str, where: Where
+) -> None:
     table = MANAGEMENT if cluster == "management" else TARGET
     assert allowed(clusters[cluster], OPERATOR, GROUPS, where) == table[where]
 
 
 @pytest.mark.parametrize(("cluster", "table"), [("management", MANAGEMENT), ("target", TARGET)])
-def test_the_table_of_rights_names_every_right(cluster: str, table: dict[Where, set[str]]) -> None:
+def test_table_of_expected_rights_covers_every_resource_that_the_manifests_grant(
+    cluster: str, table: dict[Where, set[str]]
+) -> None:
     rules = [rule for d in rights_on(cluster) for rule in d.get("rules", ())]
     granted = {(g, r) for rule in rules for g in rule["apiGroups"] for r in rule["resources"]}
     assert granted == {(g, f"{r}/{s}" if s else r) for (g, r, s, _), verbs in table.items() if verbs}
 
 
-def test_registrations_are_served_at_home_alone(api: Api, target_api: Api) -> None:
+def test_keystoneservice_crd_is_installed_only_on_the_management_cluster(api: Api, target_api: Api) -> None:
     path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/keystoneservices.c5c3.io"
     assert api.request("GET", path).ok
     assert target_api.request("GET", path).code == 404

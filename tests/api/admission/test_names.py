@@ -23,7 +23,9 @@ SPECS: dict[str, Object] = {
 
 
 @pytest.mark.parametrize("kind", SPECS)
-def test_an_object_older_than_the_rules_works_on_and_stays_deletable(api: Api, namespace: str, kind: str) -> None:
+def test_overlong_name_stored_before_the_name_rule_stays_usable_and_deletable(
+    api: Api, namespace: str, kind: str
+) -> None:
     """In a copy of the kind under another group, so that the real one never serves without its rules."""
     plural = f"{kind.lower()}s"
     (definition,) = load(DEPLOY / f"crds/{plural}.yaml")

@@ -23,7 +23,7 @@ OWN, OTHER = "own", "other"
         (OTHER, None, False),
     ],
 )
-def test_writing_out_the_own_namespace_changes_nothing(
+def test_plane_namespace_is_immutable_but_may_be_spelled_out_if_it_is_the_orders_own(
     api: Api, namespace: str, before: str | None, after: str | None, admitted: bool
 ) -> None:
     def registration(declared: str | None) -> Object:

@@ -9,7 +9,7 @@ from tests.api.admission.api import Api, Object, plural_path
 from tests.api.admission.conftest import definitions
 
 
-def test_values_above_the_limits_keep_working_until_they_change(api: Api, namespace: str) -> None:
+def test_stored_values_above_a_later_limit_are_tolerated_until_they_are_changed(api: Api, namespace: str) -> None:
     group = f"stored-{uuid.uuid4().hex[:8]}.example.org"
     current = next(each for each in definitions() if each["spec"]["names"]["plural"] == "keystoneusers")
     current["metadata"], current["spec"]["group"] = {"name": f"keystoneusers.{group}"}, group

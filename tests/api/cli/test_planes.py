@@ -76,7 +76,7 @@ async def test_unassign_removes_every_duplicate_and_names_the_consents_that_rema
     assert Consents.of(await live(world)) == Consents([{**ON_TARGET, "allowedRoles": ["b"]}], [])
 
 
-async def test_groups_are_replaced_and_removed_like_roles(world: World) -> None:
+async def test_assign_and_unassign_replace_and_remove_groups_like_roles(world: World) -> None:
     entry = {"namespace": "books", "allowedRoles": ["member"]}
     await world.plane(namespaceAssignments=[{**entry, "allowedGroups": [{"name": "former"}]}])
 
@@ -91,7 +91,9 @@ async def test_groups_are_replaced_and_removed_like_roles(world: World) -> None:
     assert Consents.of(await live(world)).entries == [{**entry, "allowedGroups": [from_sso]}]
 
 
-async def test_a_definition_that_drops_groups_is_named(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_assign_fails_with_a_hint_if_the_crd_prunes_allowed_groups(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     await world.plane(namespaceAssignments=[{"namespace": "books"}])
     patch = Cluster.patch
 
@@ -104,7 +106,7 @@ async def test_a_definition_that_drops_groups_is_named(world: World, monkeypatch
     assert (printed.code, "drops allowedGroups. CobaltCore's" in printed.err) == (1, True)
 
 
-async def test_an_edit_between_read_and_write_is_kept(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_assign_keeps_a_concurrent_edit_of_the_plane(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     await world.plane(namespaceAssignments=[{"namespace": "leaves"}])
     patch = Cluster.patch
 
@@ -119,7 +121,7 @@ async def test_an_edit_between_read_and_write_is_kept(world: World, monkeypatch:
     assert Consents.of(await live(world)).entries == [{"namespace": "joins"}, {"namespace": "books"}]
 
 
-async def test_the_limit_of_the_definition_is_named(world: World) -> None:
+async def test_assign_beyond_the_maximum_of_namespaces_fails_and_names_the_limit(world: World) -> None:
     await world.plane(namespaceAssignments=[{"namespace": f"team-{number}"} for number in range(MOST_NAMESPACES)])
     printed = await edit(world, "assign", "books")
     assert printed.code == 1
@@ -127,7 +129,9 @@ async def test_the_limit_of_the_definition_is_named(world: World) -> None:
 
 
 @pytest.mark.parametrize(("kibibytes", "failures"), [(127, 0), (128, 1)])
-async def test_the_doctor_reports_a_bundle_that_no_environment_holds(world: World, kibibytes, failures) -> None:
+async def test_doctor_fails_a_ca_bundle_too_large_for_an_environment_variable(
+    world: World, kibibytes, failures
+) -> None:
     external = {"authURL": "https://keystone.example.org/v3", "caBundleSecretRef": {"name": "ca", "key": "all"}}
     await world.plane(external=True, services={"keystone": {"mode": "External", "external": external}})
     data = {"all": b64encode(b"x" * kibibytes * 1024).decode()}
@@ -135,7 +139,7 @@ async def test_the_doctor_reports_a_bundle_that_no_environment_holds(world: Worl
     assert [check.state for check in await examined(world) if "CA bundle" in check.text] == [CheckState.FAIL] * failures
 
 
-async def test_the_doctor_expects_no_admin_of_a_plane_without_a_keystone(world: World) -> None:
+async def test_doctor_requires_no_admin_credential_of_a_plane_without_keystone(world: World) -> None:
     for name, part in (("bus", "messaging"), ("dbs", "database")):
         spec = {"openStackRelease": "2025.2", "infrastructure": {part: {"clusterRef": {"name": name}}}}
         await world.admin.create(CONTROL_PLANE, {"metadata": {"name": name, "namespace": world.plane_ns}, "spec": spec})

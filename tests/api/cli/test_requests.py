@@ -47,7 +47,7 @@ async def annotations(world: World, ref: OrderRef, holds: Callable[[Object], boo
     return await until(read, holds)
 
 
-async def test_now_puts_a_removed_request_back_and_waits_for_the_confirmation(world: World) -> None:
+async def test_rotate_now_restores_a_removed_request_annotation_and_waits_for_the_confirmation(world: World) -> None:
     ref = await credential(world)
     command = asyncio.create_task(cli(world, f"rotate --now {ref.workflow_id} -o json"))
     first = await annotations(world, ref, lambda found: ROTATE_NOW in found)
@@ -60,7 +60,7 @@ async def test_now_puts_a_removed_request_back_and_waits_for_the_confirmation(wo
     assert (said.code, said.json["revoked"], said.json["rotated"]["generation"]) == (0, True, 2)
 
 
-async def test_now_fails_with_the_cause_while_the_old_credential_may_work(world: World) -> None:
+async def test_rotate_now_fails_with_the_cause_while_the_old_credential_may_still_work(world: World) -> None:
     ref = await credential(world)
     for status, reason, seconds in (("True", "Minted", 2), ("False", "NamespaceNotAssigned", 600)):
         await world.annotate(ref, RESYNC_REQUESTED, None)
@@ -76,7 +76,7 @@ async def test_now_fails_with_the_cause_while_the_old_credential_may_work(world:
     assert (said.code, "may still work: the order is paused" in said.err) == (1, True)
 
 
-async def test_explain_shows_only_a_run_that_has_read_this_order(world: World) -> None:
+async def test_explain_shows_a_run_only_if_it_belongs_to_the_orders_uid(world: World) -> None:
     ref = await world.order()
     address = temporal.address(world.stack)
     client = await Client.connect(address, data_converter=pydantic_data_converter)

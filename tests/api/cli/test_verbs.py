@@ -87,7 +87,7 @@ async def test_pause_and_unpause_change_only_their_annotation(world: World, clus
             assert (await world.live(ref))["metadata"]["annotations"] == {"mine": "stays", **added}
 
 
-async def test_wait_needs_a_current_condition_or_the_deletion(world: World) -> None:
+async def test_wait_succeeds_only_on_a_current_ready_condition_or_on_the_deletion(world: World) -> None:
     ref = await world.order()
     wait = f"wait ksproj/{ref.name} -n {ref.namespace}"
     await report(world, ref, "True", "AllReady", generation=0)
@@ -104,7 +104,7 @@ async def test_wait_needs_a_current_condition_or_the_deletion(world: World) -> N
     assert (await cli(world, f"{wait} --for=delete -o json")).json["state"] == "deleted"
 
 
-async def test_wait_for_several_orders_names_each_that_is_late(world: World) -> None:
+async def test_wait_for_several_orders_names_each_order_that_is_not_ready_in_time(world: World) -> None:
     early, *late = [await world.order(f"order-{number:02}") for number in range(13)]
     await report(world, early, "True", "AllReady")
     wait = f"wait --all -n {world.order_ns}"
@@ -163,7 +163,7 @@ async def test_a_watch_reports_each_change_of_a_matching_order_once(world: World
         assert await event() == ("DELETED", "afar", "-")
 
 
-async def test_names_are_suggested_and_completed(world: World) -> None:
+async def test_misspelled_names_get_suggestions_and_the_shell_completes_names(world: World) -> None:
     here, afar = await world.order("accounting"), await world.order("warehouse", cluster=TARGET)
     for words, meant in (
         ("explain ksproj/acounting", here),
@@ -178,14 +178,14 @@ async def test_names_are_suggested_and_completed(world: World) -> None:
     assert said.out == "plain,ksproj/accounting\n"
 
 
-async def test_an_order_whose_run_was_ended_gets_the_remedy(world: World) -> None:
+async def test_explain_suggests_a_remedy_for_an_order_whose_run_was_terminated(world: World) -> None:
     ref = await world.order()
     client = await Client.connect(temporal.address(world.stack))
     await (await client.start_workflow(ref.kind, id=ref.workflow_id, task_queue=world.order_ns)).terminate()
     assert "c5c3-orders pause" in (await cli(world, f"explain {ref.workflow_id}")).line("no open run")
 
 
-async def test_a_step_that_no_worker_has_begun_is_shown_as_queued(world: World) -> None:
+async def test_explain_shows_a_step_that_no_worker_has_started_as_queued(world: World) -> None:
     ref = await world.order()
     client = await Client.connect(temporal.address(world.stack), data_converter=pydantic_data_converter)
     workflows, runner = list(REGISTRY.workflows), UnsandboxedWorkflowRunner()
@@ -198,7 +198,9 @@ async def test_a_step_that_no_worker_has_begun_is_shown_as_queued(world: World) 
             await run.terminate()
 
 
-async def test_a_service_owner_gets_at_most_one_line_about_hidden_parts(world: World, tmp_path: Path) -> None:
+async def test_explain_gives_a_tenant_at_most_one_note_about_parts_that_it_cannot_read(
+    world: World, tmp_path: Path
+) -> None:
     ref, login = await world.order(), tmp_path / "owner"
     pki.client_kubeconfig(world.stack, "management", "owner", login)
     meta = {"metadata": {"name": "owner", "namespace": ref.namespace}}
@@ -224,7 +226,7 @@ async def test_a_service_owner_gets_at_most_one_line_about_hidden_parts(world: W
             assert (found.failed, len(found.problems)) == ((), notes)
 
 
-async def test_bad_registrations_are_named_and_hide_nothing(world: World) -> None:
+async def test_broken_cluster_registrations_are_reported_and_other_clusters_are_still_listed(world: World) -> None:
     async def other_service(request: web.BaseRequest) -> web.Response:
         return web.Response(text={"html": "<html>", "object": "{}", "array": "[]"}[request.path.split("/")[1]])
 

@@ -21,7 +21,9 @@ from workflows.reconcile.naming import CLAIMS
 pytestmark = pytest.mark.timeout(2400)
 
 
-async def test_a_server_side_takeover_finds_the_policies_unchanged(helm: Helm, api_stack: Stack) -> None:
+async def test_rendered_admission_policies_equal_the_stored_ones_so_helm_sees_no_conflict(
+    helm: Helm, api_stack: Stack
+) -> None:
     """Helm 4 applies server-side. An atomic field that omits a default differs from the stored one, and conflicts."""
     policies = [one for one in helm.render(PRODUCT, NEEDED) if one["kind"] == "ValidatingAdmissionPolicy"]
     assert policies
@@ -74,7 +76,7 @@ async def test_a_served_planes_namespace_cannot_be_deleted_while_it_has_claims(h
                 await kube.call(api_stack, "management", "DELETE", path)
 
 
-async def test_the_flow_schema_is_optional_and_covers_our_leases_alone(helm: Helm, api_stack: Stack) -> None:
+async def test_flow_schema_is_optional_and_covers_only_our_leases(helm: Helm, api_stack: Stack) -> None:
     key = "FlowSchema", "c5c3-orders-leader-election"
     assert key not in named(helm.render(PRODUCT, NEEDED))
     values = {**NEEDED, "leaderElection": {"flowSchema": {"enabled": True}}, "serviceAccount": {"name": "mine"}}
@@ -97,7 +99,7 @@ async def test_the_flow_schema_is_optional_and_covers_our_leases_alone(helm: Hel
         ),
     ],
 )
-async def test_the_notes_create_a_registration_or_only_extend_it(
+async def test_commands_in_the_chart_notes_create_or_extend_a_cluster_registration(
     helm: Helm, api_stack: Stack, tmp_path: Path, before: dict[str, str], added: dict[str, str]
 ) -> None:
     name, secrets = f"edge-{uuid.uuid4().hex[:6]}", "/api/v1/namespaces/default/secrets"

@@ -12,7 +12,7 @@ from workflows.keystoneproject.kind import KIND
 from workflows.reconcile import pace
 
 
-async def test_a_plane_whose_credential_is_not_ready_is_patient_until_the_children_are_gone(product: Product) -> None:
+async def test_deletion_waits_for_the_children_while_the_admin_credential_is_not_ready(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():
@@ -57,7 +57,7 @@ async def test_an_order_that_waits_for_the_credential_from_the_start_can_be_dele
     await product.closed(ref)
 
 
-async def test_with_the_plane_gone_in_the_same_second_the_deletes_are_issued_and_the_order_goes(
+async def test_order_deleted_together_with_its_plane_deletes_its_children_and_is_released(
     product: Product,
 ) -> None:
     world = product.world
@@ -73,7 +73,7 @@ async def test_with_the_plane_gone_in_the_same_second_the_deletes_are_issued_and
         assert "deletionTimestamp" in child["metadata"]
 
 
-async def test_a_namespace_that_goes_takes_its_orders_along(product: Product) -> None:
+async def test_deleting_a_namespace_tears_down_its_orders(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():
@@ -93,7 +93,7 @@ async def test_a_namespace_that_goes_takes_its_orders_along(product: Product) ->
     assert await world.names() == []
 
 
-async def test_in_a_terminating_namespace_nothing_is_created_and_nothing_loops(product: Product) -> None:
+async def test_terminating_plane_namespace_causes_neither_children_nor_a_retry_loop(product: Product) -> None:
     """Foreign finalizers keep the plane's namespace terminating, so it accepts no new objects."""
     world = product.world
     await world.plane()

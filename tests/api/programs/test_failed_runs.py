@@ -28,7 +28,7 @@ class Incompatible:
 
 
 @pytest.mark.row("T15")
-async def test_a_run_of_an_incompatible_version_fails_and_comes_back_by_itself(product: Product) -> None:
+async def test_run_of_an_incompatible_version_fails_and_is_replaced_by_a_new_run(product: Product) -> None:
     world = product.world
     await world.plane()
     await product.stop("worker")

@@ -43,7 +43,7 @@ async def test_late_event_of_a_released_order_changes_nothing(product: Product) 
     assert await world.leases() == []
 
 
-async def test_an_order_of_the_same_name_is_served_anew(product: Product) -> None:
+async def test_order_recreated_under_the_same_name_gets_a_new_project(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():

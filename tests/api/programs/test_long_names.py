@@ -16,7 +16,7 @@ from workflows.reconcile.order import OrderRef
 
 
 @pytest.mark.row("P10")
-async def test_where_no_rule_refuses_it_a_long_name_reads_its_reason_and_goes_at_once(product: Product) -> None:
+async def test_overlong_name_that_passed_admission_reports_an_error_and_is_deleted_at_once(product: Product) -> None:
     world = product.world
     await world.plane()
     audit = Audit(world.stack)
@@ -35,7 +35,7 @@ async def test_where_no_rule_refuses_it_a_long_name_reads_its_reason_and_goes_at
     assert writes(await audit.asked(world.plane_ns)) == []
 
 
-async def test_the_longest_name_is_served_and_two_of_one_name_have_different_children(product: Product) -> None:
+async def test_longest_name_works_and_gives_different_children_on_two_clusters(product: Product) -> None:
     world = product.world
     await world.plane()
     name = "a." + "x" * 61

@@ -32,7 +32,7 @@ async def one_of_everything(world: World, ref: OrderRef) -> None:
 
 
 @pytest.mark.parametrize("which", WRITES)
-async def test_the_answer_of_a_write_is_lost_after_the_server_did_it(api_stack: Stack, which: str) -> None:
+async def test_lost_response_to_a_provisioning_write_creates_no_duplicate(api_stack: Stack, which: str) -> None:
     lines: list[Meddled] = []
 
     def through(cluster: Cluster) -> Meddled:
@@ -70,7 +70,9 @@ async def test_the_answer_of_a_write_is_lost_after_the_server_did_it(api_stack: 
         await one_of_everything(world, ref)
 
 
-async def test_the_answer_of_each_write_of_a_removal_is_lost(api_stack: Stack, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_teardown_completes_although_the_response_to_each_write_is_lost(
+    api_stack: Stack, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 1)
     lines: list[Meddled] = []
 
@@ -109,7 +111,7 @@ async def test_the_answer_of_each_write_of_a_removal_is_lost(api_stack: Stack, m
         assert world.keystone.names("Project") == []
 
 
-async def test_the_worker_is_killed_between_the_project_and_the_status(product: Product) -> None:
+async def test_worker_killed_between_project_creation_and_status_write_creates_no_duplicate(product: Product) -> None:
     world = product.world
     await world.plane()
     ref = await world.order()

@@ -10,7 +10,9 @@ from workflows.keystoneproject import reasons
 
 
 @pytest.mark.parametrize("letter", ["x", "é", "漢", "😀", "\n"], ids=["ascii", "two bytes", "three", "four", "newline"])
-async def test_a_very_long_message_of_korc_is_cut_and_holds_nothing_up(product: Product, letter: str) -> None:
+async def test_very_long_korc_message_is_truncated_and_the_order_still_becomes_ready(
+    product: Product, letter: str
+) -> None:
     world = product.world
     await world.plane()
     ref = await world.order()
@@ -27,7 +29,7 @@ async def test_a_very_long_message_of_korc_is_cut_and_holds_nothing_up(product: 
     await product.reads(ref, reasons.PROVISIONED)
 
 
-async def test_a_name_of_many_bytes_is_served_like_any_other(product: Product) -> None:
+async def test_project_name_of_multibyte_characters_is_provisioned_and_deleted(product: Product) -> None:
     world = product.world
     await world.plane()
     name = "😀" * 64
@@ -40,7 +42,7 @@ async def test_a_name_of_many_bytes_is_served_like_any_other(product: Product) -
         await product.gone(ref)
 
 
-async def test_a_plane_of_the_longest_name_is_missed_like_any_other(product: Product) -> None:
+async def test_missing_plane_with_the_longest_name_is_reported_as_not_found(product: Product) -> None:
     world = product.world
     ref = await world.order(plane="p" * 253)
     await product.reads(ref, "ControlPlaneNotFound")
@@ -50,7 +52,7 @@ async def test_a_plane_of_the_longest_name_is_missed_like_any_other(product: Pro
     await product.closed(ref)
 
 
-async def test_a_name_of_markup_and_quotes_is_served_like_any_other(product: Product) -> None:
+async def test_project_name_with_markup_and_quotes_is_provisioned_unchanged(product: Product) -> None:
     world = product.world
     await world.plane()
     name = "a'b\"c`d|e\\f<g>&{h}%s\ni"

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.row("S18")
 HOLD = "example.org/audit-hold"
 
 
-async def test_a_label_written_between_our_read_and_our_write_survives(world: World) -> None:
+async def test_release_keeps_a_label_written_concurrently_and_foreign_finalizers(world: World) -> None:
     await world.plane()
     ref = await world.order(finalizers=(HOLD, KIND.finalizer, "example.org/second"))
     await world.delete(ref)
@@ -50,7 +50,7 @@ async def test_a_label_written_between_our_read_and_our_write_survives(world: Wo
     assert wrote == 2
 
 
-async def test_the_run_ends_and_does_not_tear_down_again_while_another_holds_the_object(product: Product) -> None:
+async def test_teardown_is_not_repeated_while_a_foreign_finalizer_keeps_the_order(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():

@@ -13,7 +13,7 @@ from workflows.keystone import membership
 from workflows.keystoneproject import reasons
 
 
-async def test_an_order_is_answered_step_by_step_and_becomes_ready(product: Product) -> None:
+async def test_order_reports_each_stage_of_korcs_progress_and_becomes_ready(product: Product) -> None:
     world = product.world
     await world.plane()
     ref = await world.order(project="finance")
@@ -31,7 +31,7 @@ async def test_an_order_is_answered_step_by_step_and_becomes_ready(product: Prod
     assert await world.names() == [world.project_of(ref)]
 
 
-async def test_a_ready_order_costs_few_events_and_requests(product: Product) -> None:
+async def test_order_becomes_ready_within_its_budget_of_history_events_and_api_requests(product: Product) -> None:
     world = product.world
     await world.plane()
     for cluster in ("", TARGET):
@@ -50,7 +50,7 @@ async def test_a_ready_order_costs_few_events_and_requests(product: Product) -> 
 
 
 @pytest.mark.row("P13")
-async def test_a_plane_and_its_assignment_wake_their_orders_by_a_signal(product: Product) -> None:
+async def test_changes_of_the_plane_and_its_assignments_signal_the_waiting_order(product: Product) -> None:
     world = product.world
     ref = await world.order()
     await product.reads(ref, "ControlPlaneNotFound")
@@ -83,7 +83,7 @@ async def test_an_order_without_our_finalizer_is_left_alone_when_it_is_deleted(p
     assert not await product.is_open(ref)
 
 
-async def test_a_held_deletion_goes_on_by_itself(product: Product) -> None:
+async def test_deletion_held_by_a_role_assignment_resumes_when_the_assignment_is_deleted(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():
@@ -108,7 +108,7 @@ async def test_a_held_deletion_goes_on_by_itself(product: Product) -> None:
 
 
 @pytest.mark.row("P16")
-async def test_the_deletion_of_a_paused_order_waits_and_says_so(product: Product) -> None:
+async def test_deletion_waits_and_reports_the_pause_while_the_order_or_its_plane_is_paused(product: Product) -> None:
     world = product.world
     await world.plane()
     on, off = ({"metadata": {"annotations": {"c5c3.io/paused": value}}} for value in ("true", None))
@@ -134,7 +134,7 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(product: Product
 
 
 @pytest.mark.parametrize("gated", [False, pytest.param(True, marks=[pytest.mark.prove, pytest.mark.timeout(900)])])
-async def test_every_wait_converges_by_its_own_look(product: Product, gated: bool) -> None:
+async def test_every_wait_ends_by_polling_while_the_watcher_is_stopped(product: Product, gated: bool) -> None:
     """The watcher is stopped, so each wait must end by polling. That takes three minutes for each gate."""
     world = product.world
     if not gated:
@@ -163,7 +163,7 @@ async def test_every_wait_converges_by_its_own_look(product: Product, gated: boo
 
 
 @pytest.mark.row("T15")
-async def test_runs_whose_order_vanished_while_the_watcher_was_down_end_by_themselves(product: Product) -> None:
+async def test_runs_end_if_their_order_vanished_while_the_watcher_was_down(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():
@@ -182,7 +182,7 @@ async def test_runs_whose_order_vanished_while_the_watcher_was_down_end_by_thems
     await product.closed(ready)
 
 
-async def test_an_unready_order_heals_from_each_of_its_children(product: Product) -> None:
+async def test_deleted_project_child_is_recreated_and_the_order_gets_the_new_id(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():

@@ -40,7 +40,7 @@ async def test_a_schedule_rotates_the_password(tenant: Tenant) -> None:
     assert (await order.delivered.values())["password"] != before["password"]
 
 
-async def test_the_type_of_credential_changes_in_both_directions(tenant: Tenant) -> None:
+async def test_credential_type_can_be_switched_to_application_credential_and_back(tenant: Tenant) -> None:
     order = await tenant.order(SERVICE, account=ACCOUNT)
     before = await order.converge(), await order.children(), await order.delivered.values()
 
@@ -63,7 +63,7 @@ async def test_the_type_of_credential_changes_in_both_directions(tenant: Tenant)
     assert valid(tenant) == []
 
 
-async def test_credentials_of_an_account_overlap_and_go_with_it(tenant: Tenant) -> None:
+async def test_application_credentials_overlap_in_a_rotation_and_are_deleted_with_the_order(tenant: Tenant) -> None:
     rotation = {"mode": "Scheduled", "interval": "10h", "gracePeriod": "2h"}
     order = await tenant.order(
         SERVICE, account={**ACCOUNT, "credentialType": "ApplicationCredential", "rotation": rotation}
@@ -84,7 +84,7 @@ async def test_credentials_of_an_account_overlap_and_go_with_it(tenant: Tenant) 
     assert (valid(tenant), await order.children()) == ([], set())
 
 
-async def test_every_service_of_the_plane_may_register_from_its_namespace(tenant: Tenant) -> None:
+async def test_namespace_of_each_built_in_service_of_the_plane_is_allowed(tenant: Tenant) -> None:
     await tenant.registered.listed()
     order = await tenant.order(SERVICE, catalog=CATALOG)
     for service in ("neutron", "cinder", "nova", "octavia"):

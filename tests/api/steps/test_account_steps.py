@@ -56,7 +56,7 @@ async def delivered(registered: Registered, ref: OrderRef) -> str | None:
 
 
 @pytest.mark.row("A04")
-async def test_an_account_that_the_plane_takes_for_its_admin_keeps_all_and_is_told_another_remedy(
+async def test_account_that_becomes_the_planes_admin_keeps_its_children_and_reports_a_remedy(
     registered: Registered,
 ) -> None:
     ref = await ordered(registered)
@@ -83,7 +83,7 @@ async def test_an_account_that_the_plane_takes_for_its_admin_keeps_all_and_is_to
     assert "identity of its own" in (await registered.account(ref)).message
 
 
-async def test_a_store_that_is_being_deleted_is_not_ready_whatever_it_says(registered: Registered) -> None:
+async def test_secret_store_that_is_being_deleted_counts_as_not_ready(registered: Registered) -> None:
     ref = await ordered(registered)
     meta = await registered.admin.get(SECRET_STORE, ref.namespace, "openbao-tenant-store")
     assert meta is not None
@@ -99,7 +99,7 @@ async def test_a_store_that_is_being_deleted_is_not_ready_whatever_it_says(regis
     assert "does not exist" in (await registered.account(ref)).message
 
 
-async def test_a_missing_store_and_one_of_no_kind_are_said(registered: Registered) -> None:
+async def test_missing_or_invalid_secret_store_is_reported_and_nothing_is_created(registered: Registered) -> None:
     ref = await ordered(registered)
     inputs = await registered.world.inputs(ref)
     assert inputs.plane is not None
@@ -119,7 +119,9 @@ async def test_a_missing_store_and_one_of_no_kind_are_said(registered: Registere
 
 @pytest.mark.row("C11")
 @pytest.mark.parametrize("plural", ["secretstores", "users", "secrets"])
-async def test_a_kubernetes_failure_is_an_error_and_no_verdict(registered: Registered, plural: str) -> None:
+async def test_kubernetes_refusal_raises_a_step_error_instead_of_returning_a_verdict(
+    registered: Registered, plural: str
+) -> None:
     ref = await ordered(registered)
     meddled = Meddled(registered.world.clusters.management)
 
@@ -148,7 +150,7 @@ async def _errors(accounts: Runner, inputs: StepInput) -> AsyncIterator[Applicat
 
 
 @pytest.mark.row("A07")
-async def test_another_domain_is_imported_and_swept_and_the_planes_own_is_not(registered: Registered) -> None:
+async def test_only_a_domain_other_than_the_planes_is_imported_and_later_removed(registered: Registered) -> None:
     await registered.plane()
     registered.keystone.add("Domain", "Other")
     names = {"own": {}, "other": {"domainName": "Other"}, "same": {"domainName": "Default"}}
@@ -170,7 +172,9 @@ async def test_another_domain_is_imported_and_swept_and_the_planes_own_is_not(re
 # -- project and user -------------------------------------------------------------------------------------------
 
 
-async def test_consent_that_is_given_later_to_what_was_never_taken_over_rotates_nothing(registered: Registered) -> None:
+async def test_setting_adopt_on_a_user_that_the_order_created_does_not_rotate_the_password(
+    registered: Registered,
+) -> None:
     ref = await ordered(registered)
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
@@ -184,7 +188,7 @@ async def test_consent_that_is_given_later_to_what_was_never_taken_over_rotates_
 
 
 @pytest.mark.row("A13")
-async def test_a_nudge_between_look_and_write_survives_for_the_next_attempt(registered: Registered) -> None:
+async def test_rotation_requested_between_read_and_write_is_not_lost(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
@@ -209,7 +213,7 @@ async def test_a_nudge_between_look_and_write_survives_for_the_next_attempt(regi
 
 
 @pytest.mark.row("A13")
-async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_often_it_is_tried(
+async def test_repeated_rotation_request_raises_the_generation_only_once(
     registered: Registered,
 ) -> None:
     ref = await ordered(registered)
@@ -241,7 +245,7 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
     assert live["status"]["conditions"][0]["reason"] == "TransientError"
 
 
-async def test_a_nudge_of_an_account_that_is_not_there_or_not_ours_is_refused(registered: Registered) -> None:
+async def test_rotation_request_for_an_account_without_a_user_is_refused(registered: Registered) -> None:
     ref = await ordered(registered)
     ask = RotationRequest(inputs=await registered.world.inputs(ref), generation=1)
     with pytest.raises(ApplicationError) as caught:
@@ -251,7 +255,7 @@ async def test_a_nudge_of_an_account_that_is_not_there_or_not_ours_is_refused(re
 
 @pytest.mark.row("A21")
 @pytest.mark.parametrize("data", [None, {}, {"password": ""}, {"password": b64encode(b"\xff\xfe").decode()}])
-async def test_a_password_that_cannot_be_told_at_publish_is_a_wait(
+async def test_publishing_waits_while_the_password_secret_is_missing_or_empty(
     registered: Registered, data: dict[str, str] | None
 ) -> None:
     ref = await ordered(registered)
@@ -269,7 +273,7 @@ async def test_a_password_that_cannot_be_told_at_publish_is_a_wait(
     assert name in found.message
 
 
-async def test_a_user_that_took_the_name_of_one_that_vanished_is_left_alone(registered: Registered) -> None:
+async def test_foreign_user_that_took_the_name_of_our_vanished_user_is_left_alone(registered: Registered) -> None:
     """A newer K-ORC takes it over at the next change of the User."""
     ref = await ordered(registered)
     keystone = registered.keystone
@@ -310,7 +314,7 @@ def without_assignments(registered: Registered) -> Meddled:
     return meddled
 
 
-async def test_a_korc_without_assignments_serves_accounts_without_roles_and_takes_them_back(
+async def test_account_without_roles_works_on_a_korc_that_lacks_role_assignments(
     registered: Registered,
 ) -> None:
     ref = await ordered(registered, roles=[])
@@ -321,7 +325,9 @@ async def test_a_korc_without_assignments_serves_accounts_without_roles_and_take
     await registered.left_nothing()
 
 
-async def test_a_korc_without_assignments_is_named_where_roles_are_declared_and_heals(registered: Registered) -> None:
+async def test_account_with_roles_reports_a_korc_that_lacks_role_assignments_and_recovers(
+    registered: Registered,
+) -> None:
     ref = await ordered(registered)
     meddled = without_assignments(registered)
     async with registered.playing():
@@ -336,7 +342,7 @@ async def test_a_korc_without_assignments_is_named_where_roles_are_declared_and_
 
 
 @pytest.mark.row("S20", "A15")
-async def test_a_role_that_is_refused_hides_neither_user_nor_project(registered: Registered) -> None:
+async def test_refused_role_still_leaves_user_and_project_ids_in_the_status(registered: Registered) -> None:
     """K-ORC limits names to 64 bytes, but the order's schema does not. Existing children are still reported."""
     ref = await ordered(registered, roles=[])
     async with registered.playing():
@@ -352,7 +358,7 @@ async def test_a_role_that_is_refused_hides_neither_user_nor_project(registered:
     }  # fmt: skip
 
 
-async def test_what_could_not_be_created_is_named(registered: Registered) -> None:
+async def test_error_names_the_child_that_could_not_be_created(registered: Registered) -> None:
     ref = await ordered(registered, project={"name": "p" * 65, "create": True})
     with pytest.raises(ApplicationError) as caught:
         await run(registered.steps.provision_account, await registered.world.inputs(ref))

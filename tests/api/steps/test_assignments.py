@@ -15,7 +15,7 @@ from workflows.reconcile.payloads import Remains
 
 
 @pytest.mark.row("R02")
-async def test_a_role_outside_the_list_is_refused(tenant: Tenant) -> None:
+async def test_role_that_the_plane_does_not_allow_is_refused(tenant: Tenant) -> None:
     await given.pair(tenant)
     order, world = await tenant.order(ROLE, role="service"), tenant.world
     place = (f"{world.plane_ns}/cp", world.order_ns, "the management cluster", "spec.namespaceAssignments")
@@ -27,7 +27,7 @@ async def test_a_role_outside_the_list_is_refused(tenant: Tenant) -> None:
 
 @pytest.mark.row("R05", "AC03")
 @pytest.mark.parametrize("kind", [ROLE, CREDENTIAL])
-async def test_the_user_is_checked_and_then_the_project(tenant: Tenant, kind: str) -> None:
+async def test_user_reference_is_checked_before_the_project_reference(tenant: Tenant, kind: str) -> None:
     order, world = await tenant.order(kind), tenant.world
     with tenant.untouched():
         for target, noun, name in ((USER, "User", "owner"), (PROJECT, "Project", "shop")):
@@ -45,7 +45,7 @@ async def test_the_user_is_checked_and_then_the_project(tenant: Tenant, kind: st
 
 
 @pytest.mark.row("R05", "R23")
-async def test_a_refusal_keeps_the_assignment_and_its_ids(tenant: Tenant) -> None:
+async def test_refused_order_keeps_its_assignment_and_the_ids_in_its_status(tenant: Tenant) -> None:
     user, project = await given.pair(tenant)
     order = await given.assignment(user, project)
     before = await order.status()
@@ -59,7 +59,7 @@ async def test_a_refusal_keeps_the_assignment_and_its_ids(tenant: Tenant) -> Non
 
 
 @pytest.mark.row("R07")
-async def test_the_oldest_of_equal_orders_binds(tenant: Tenant) -> None:
+async def test_oldest_of_duplicate_assignments_is_bound_and_the_others_are_refused(tenant: Tenant) -> None:
     await given.pair(tenant)
     await tenant.allow("member", "Member", "reader")
     await tenant.order(ROLE, "another-pair", projectRef={"name": "other"})
@@ -78,7 +78,7 @@ async def test_the_oldest_of_equal_orders_binds(tenant: Tenant) -> None:
 
 
 @pytest.mark.row("R10")
-async def test_results_of_korc_name_the_role_first(tenant: Tenant) -> None:
+async def test_korc_state_of_the_role_is_reported_before_that_of_the_assignment(tenant: Tenant) -> None:
     await given.pair(tenant)
     order = await tenant.order(ROLE)
     role, bound = order["role"], order["assignment"]
@@ -101,7 +101,7 @@ async def test_results_of_korc_name_the_role_first(tenant: Tenant) -> None:
 
 
 @pytest.mark.row("R16")
-async def test_a_korc_without_assignments_is_reported_and_holds_nothing(tenant: Tenant) -> None:
+async def test_korc_without_role_assignments_is_reported_and_does_not_block_deletion(tenant: Tenant) -> None:
     await given.pair(tenant)
     order = await tenant.order(ROLE)
     with tenant.refusing("GET roleassignments", unserved=True):
@@ -111,7 +111,7 @@ async def test_a_korc_without_assignments_is_reported_and_holds_nothing(tenant: 
 
 
 @pytest.mark.row("R17")
-async def test_a_resource_with_a_new_id_is_bound_again(tenant: Tenant) -> None:
+async def test_status_follows_a_new_id_of_the_user_project_or_role(tenant: Tenant) -> None:
     user, project = await given.pair(tenant)
     order = await given.assignment(user, project)
     for field, child in (("userID", user["user"]), ("projectID", project["project"]), ("roleID", order["role"])):
@@ -120,7 +120,7 @@ async def test_a_resource_with_a_new_id_is_bound_again(tenant: Tenant) -> None:
 
 
 @pytest.mark.row("R18")
-async def test_an_order_on_a_target_cluster_ignores_namesakes_at_home(tenant: Tenant) -> None:
+async def test_order_on_a_target_cluster_ignores_same_named_orders_on_the_management_cluster(tenant: Tenant) -> None:
     await given.member(tenant)
     order = await tenant.order(ROLE, "later", cluster=TARGET)
     await order.reads("UserNotFound", 600, 'target cluster "edge-1"')

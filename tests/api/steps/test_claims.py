@@ -58,7 +58,9 @@ async def made_by(world: World, *refs: OrderRef) -> list[OrderRef]:
 
 
 @pytest.mark.parametrize("at", range(4))
-async def test_one_held_back_at_each_of_its_writes(world: World, two: tuple[OrderRef, OrderRef], at: int) -> None:
+async def test_exactly_one_of_two_orders_gets_the_name_whichever_write_is_delayed(
+    world: World, two: tuple[OrderRef, OrderRef], at: int
+) -> None:
     slow, quick = two
     reached, go, written = asyncio.Event(), asyncio.Event(), 0
     meddled = Meddled(world.clusters.management)
@@ -91,7 +93,7 @@ async def test_one_held_back_at_each_of_its_writes(world: World, two: tuple[Orde
     assert "c5c3-claim-" in lease["metadata"]["name"]
 
 
-async def test_both_at_once_again_and_again(world: World) -> None:
+async def test_exactly_one_of_two_simultaneous_orders_gets_the_name(world: World) -> None:
     await world.plane()
     for turn in range(8):
         refs = [await world.order(f"order-{turn}-{side}", f"name-{turn}") for side in "ab"]
@@ -105,7 +107,7 @@ async def test_both_at_once_again_and_again(world: World) -> None:
         assert len(await made_by(world, *refs)) == 1
 
 
-async def test_the_loser_waits_without_passes_and_gets_it_once_the_winner_is_gone(
+async def test_loser_of_a_claim_waits_idle_and_gets_the_name_once_the_winner_is_deleted(
     world: World, two: tuple[OrderRef, OrderRef]
 ) -> None:
     winner, loser = two
@@ -132,7 +134,7 @@ async def test_the_loser_waits_without_passes_and_gets_it_once_the_winner_is_gon
     assert lease["spec"]["holderIdentity"] == loser.workflow_id
 
 
-async def test_the_same_name_in_another_case_is_the_same_claim_and_a_neighbour_is_not(world: World) -> None:
+async def test_names_that_differ_only_in_case_or_accents_share_one_claim(world: World) -> None:
     await world.plane()
     refs = [
         await world.order(f"order-{index}", name)
@@ -145,7 +147,7 @@ async def test_the_same_name_in_another_case_is_the_same_claim_and_a_neighbour_i
     assert await made_by(world, *refs) == [refs[0], refs[2], refs[4]]
 
 
-async def test_a_claim_of_nobodys_is_a_collision_that_names_the_lease(world: World) -> None:
+async def test_claim_without_a_holder_is_a_collision_that_names_the_lease(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
@@ -161,7 +163,7 @@ async def test_a_claim_of_nobodys_is_a_collision_that_names_the_lease(world: Wor
     assert await made_by(world, ref) == []
 
 
-async def test_a_claim_survives_a_crash_between_it_and_the_project(world: World) -> None:
+async def test_order_reuses_its_claim_after_a_crash_before_the_project_was_created(world: World) -> None:
     """The second attempt finds its own claim and goes on."""
     await world.plane()
     ref = await world.order()

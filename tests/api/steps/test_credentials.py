@@ -29,7 +29,7 @@ def valid(tenant: Tenant) -> list[int]:
 
 
 @pytest.mark.row("AC03", "AC27", "AC29")
-async def test_the_first_credential_follows_a_bound_role(tenant: Tenant) -> None:
+async def test_first_credential_is_created_only_after_a_role_is_assigned(tenant: Tenant) -> None:
     await given.pair(tenant)
     app, role, plane_ns = await tenant.order(CREDENTIAL), await tenant.order(ROLE), tenant.world.plane_ns
     await given.report(await tenant.order(ROLE, "elsewhere", projectRef={"name": "other"}), roleID="member")
@@ -68,7 +68,7 @@ async def test_the_first_credential_follows_a_bound_role(tenant: Tenant) -> None
 
 
 @pytest.mark.row("AC04")
-async def test_a_later_refusal_keeps_the_delivery_and_stops_the_schedule(tenant: Tenant) -> None:
+async def test_later_refusal_keeps_the_delivered_secret_and_suspends_scheduled_rotation(tenant: Tenant) -> None:
     user, project, role = await given.member(tenant)
     app = await given.credential(user)
     await app.set_status(lastRotation=ago(hours=721), nextRotation=ago(hours=1))
@@ -86,7 +86,7 @@ async def test_a_later_refusal_keeps_the_delivery_and_stops_the_schedule(tenant:
 
 
 @pytest.mark.row("AC05")
-async def test_the_login_waits_for_project_name_password_and_ca_bundle(tenant: Tenant) -> None:
+async def test_credential_waits_for_project_name_password_and_ca_bundle(tenant: Tenant) -> None:
     user, project, _ = await given.member(tenant)
     app = await tenant.order(CREDENTIAL)
     placed = {
@@ -116,7 +116,7 @@ async def test_the_login_waits_for_project_name_password_and_ca_bundle(tenant: T
 
 
 @pytest.mark.row("AC10", "AC29")
-async def test_a_raised_generation_waits_only_for_a_grace(
+async def test_raised_generation_waits_only_for_a_running_grace_period(
     tenant: Tenant, app: Order, caplog: pytest.LogCaptureFixture
 ) -> None:
     old = (await app.status())["credentialID"]
@@ -156,7 +156,7 @@ async def test_only_a_higher_generation_replaces_a_failed_successor(tenant: Tena
 
 @pytest.mark.row("AC13")
 @pytest.mark.parametrize("fault", ["deleted", "emptied"])
-async def test_a_lost_secret_is_followed_by_the_next_generation(
+async def test_lost_credential_secret_triggers_a_rotation_to_the_next_generation(
     tenant: Tenant, app: Order, caplog: pytest.LogCaptureFixture, fault: str
 ) -> None:
     await (app["secret-v2"].delete() if fault == "deleted" else app["secret-v2"].patch({"data": {"value": ""}}))
@@ -168,7 +168,7 @@ async def test_a_lost_secret_is_followed_by_the_next_generation(
 
 
 @pytest.mark.row("AC13")
-async def test_a_successor_without_its_secret_is_revoked_before_it_is_made_again(tenant: Tenant, app: Order) -> None:
+async def test_successor_that_lost_its_secret_is_revoked_before_it_is_recreated(tenant: Tenant, app: Order) -> None:
     """K-ORC would adopt a credential that stayed in Keystone, and the new secret would not fit it."""
     await app.edit(credentialGeneration=3)
     await app.reconcile()
@@ -194,7 +194,7 @@ async def test_a_lost_status_is_restored_from_the_delivered_secret(tenant: Tenan
 
 
 @pytest.mark.row("AC15")
-async def test_strays_are_deleted_unless_they_are_foreign(
+async def test_stray_children_are_deleted_unless_they_are_foreign(
     tenant: Tenant, app: Order, caplog: pytest.LogCaptureFixture
 ) -> None:
     await app["credential-v1"].create(given.managed(userRef="gone", secretRef="gone"))
@@ -211,7 +211,7 @@ async def test_strays_are_deleted_unless_they_are_foreign(
     assert "removing a stray credential generation" in caplog.messages
 
 
-async def test_the_first_credential_waits_for_assignments_that_are_untried(tenant: Tenant) -> None:
+async def test_first_credential_waits_for_role_assignments_that_are_not_yet_reconciled(tenant: Tenant) -> None:
     await given.member(tenant)
     app, second = await tenant.order(CREDENTIAL), await tenant.order(ROLE, "second", role="reader")
     with tenant.untouched():

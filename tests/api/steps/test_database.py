@@ -68,7 +68,7 @@ async def both(ordering: Ordering, ref: OrderRef) -> tuple[str, str]:
 
 
 @pytest.mark.row("M02")
-async def test_without_an_assignment_nothing_is_read_or_written_beyond_the_plane(ordering: Ordering) -> None:
+async def test_unassigned_namespace_causes_only_a_read_of_the_plane_and_a_status_write(ordering: Ordering) -> None:
     world = ordering.world
     await ordering.plane(assigned=False)
     ref = await ordering.order()
@@ -86,7 +86,7 @@ async def test_without_an_assignment_nothing_is_read_or_written_beyond_the_plane
 
 @pytest.mark.row("M04")
 @pytest.mark.parametrize("shape", ["external", "brownfield", "dedicated", "static"])
-async def test_planes_that_issue_nothing_are_refused_on_both_conditions(ordering: Ordering, shape: str) -> None:
+async def test_plane_without_dynamic_credentials_is_refused_on_both_conditions(ordering: Ordering, shape: str) -> None:
     shared = {"clusterRef": {"name": "mariadb"}}
     keystone = {"mode": "Managed", "dedicatedBackingServices": {"database": shared}}
     specs: dict[str, dict[str, Any]] = {
@@ -118,7 +118,9 @@ async def test_a_plane_that_is_not_onboarded_yet_is_waited_for(ordering: Orderin
 
 
 @pytest.mark.row("M06")
-async def test_clusters_that_are_not_there(ordering: Ordering, caplog: pytest.LogCaptureFixture) -> None:
+async def test_unregistered_target_cluster_of_the_order_or_of_keystone_is_reported(
+    ordering: Ordering, caplog: pytest.LogCaptureFixture
+) -> None:
     elsewhere = OrderRef(kind="MariaDBDatabase", cluster="edge-9", namespace=ordering.world.order_ns, name="far")
     with caplog.at_level("INFO"):
         assert (await run(ordering.world.orders.admit, elsewhere)).state is State.GONE
@@ -132,7 +134,7 @@ async def test_clusters_that_are_not_there(ordering: Ordering, caplog: pytest.Lo
 
 
 @pytest.mark.row("M06")
-async def test_a_server_that_is_not_ready(ordering: Ordering) -> None:
+async def test_order_waits_for_a_missing_or_unready_mariadb_server(ordering: Ordering) -> None:
     await ordering.plane(mariadb=False)
     ref = await ordering.order()
     await ordering.world.reconcile(ref)
@@ -161,7 +163,7 @@ async def test_reserved_schemas_are_refused_and_nothing_is_written(ordering: Ord
     assert ordering.openbao.calls == []
 
 
-async def test_a_whole_reconciliation_writes_each_thing_once_and_in_order(ordering: Ordering) -> None:
+async def test_first_reconciliation_writes_each_object_once_and_the_second_writes_nothing(ordering: Ordering) -> None:
     world = ordering.world
     await ordering.plane()
     audit = Audit(world.stack)
@@ -185,7 +187,7 @@ async def test_a_whole_reconciliation_writes_each_thing_once_and_in_order(orderi
 
 
 @pytest.mark.row("M29")
-async def test_status_says_it_all_and_keeps_it_and_there_are_no_events(ordering: Ordering) -> None:
+async def test_status_is_complete_survives_a_missing_server_and_no_events_are_emitted(ordering: Ordering) -> None:
     world = ordering.world
     await ordering.plane()
     ref = await ordering.ready()
@@ -211,9 +213,7 @@ async def test_status_says_it_all_and_keeps_it_and_there_are_no_events(ordering:
 
 @pytest.mark.row("M09")
 @pytest.mark.parametrize("policy", ["Retain", "Delete"])
-async def test_a_schema_that_somebody_made_by_hand_is_left_alone_and_outlives_the_order(
-    ordering: Ordering, policy: str
-) -> None:
+async def test_schema_created_by_hand_is_a_collision_and_outlives_the_order(ordering: Ordering, policy: str) -> None:
     await ordering.plane()
     ordering.mariadb.schemas["reports"] = Schema(SOMEBODY, "")
     ref = await ordering.order(deletionPolicy=policy)
@@ -231,7 +231,7 @@ async def test_a_schema_that_somebody_made_by_hand_is_left_alone_and_outlives_th
 
 
 @pytest.mark.row("M09")
-async def test_an_answer_that_is_lost_makes_no_schema_somebody_elses(ordering: Ordering) -> None:
+async def test_lost_openbao_response_does_not_turn_our_new_schema_into_a_collision(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.order()
     ordering.openbao.refuse["run"] = OpenBaoError("OpenBao gave no answer")
@@ -245,7 +245,7 @@ async def test_an_answer_that_is_lost_makes_no_schema_somebody_elses(ordering: O
 
 
 @pytest.mark.row("M09")
-async def test_an_order_that_was_served_before_schemas_were_claimed_is_not_asked_about(ordering: Ordering) -> None:
+async def test_ownership_of_the_schema_is_not_checked_for_an_order_that_predates_claims(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready(deletionPolicy="Delete")
     (claim,) = await ordering.world.leases()
@@ -269,7 +269,7 @@ async def test_an_order_that_was_served_before_schemas_were_claimed_is_not_asked
 
 
 @pytest.mark.row("M24")
-async def test_a_schema_that_was_made_anew_by_hand_is_not_dropped_with_the_order(ordering: Ordering) -> None:
+async def test_schema_recreated_by_hand_is_not_dropped_with_the_order(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready(deletionPolicy="Delete")
     ordering.mariadb.schemas["reports"] = Schema(SOMEBODY, "")
@@ -291,7 +291,9 @@ async def test_a_schema_that_was_made_anew_by_hand_is_not_dropped_with_the_order
 
 @pytest.mark.row("M24")
 @pytest.mark.parametrize("policy", ["Retain", "Delete"])
-async def test_an_order_that_only_collided_takes_nothing_of_the_other_orders(ordering: Ordering, policy: str) -> None:
+async def test_deleting_a_colliding_order_leaves_the_other_orders_schema_and_claim(
+    ordering: Ordering, policy: str
+) -> None:
     await ordering.plane()
     await ordering.ready()
     kept = dict(ordering.mariadb.comments)
@@ -307,7 +309,7 @@ async def test_an_order_that_only_collided_takes_nothing_of_the_other_orders(ord
 
 
 @pytest.mark.row("M24")
-async def test_a_schema_that_was_made_anew_with_its_database_goes_with_the_order(ordering: Ordering) -> None:
+async def test_schema_that_the_order_recreated_is_dropped_with_the_order(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready(deletionPolicy="Delete")
     live = await ordering.database(ref)
@@ -323,7 +325,7 @@ async def test_a_schema_that_was_made_anew_with_its_database_goes_with_the_order
 
 
 @pytest.mark.row("M24")
-async def test_a_schema_that_stays_is_its_orders_again_and_goes_with_it(ordering: Ordering) -> None:
+async def test_retained_schema_is_reused_by_a_recreated_order_and_can_then_be_dropped(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
     kept = dict(ordering.mariadb.comments)
@@ -339,7 +341,7 @@ async def test_a_schema_that_stays_is_its_orders_again_and_goes_with_it(ordering
 
 
 @pytest.mark.row("M24")
-async def test_a_schema_goes_with_an_order_that_was_deleted_before_it_had_a_database(ordering: Ordering) -> None:
+async def test_schema_is_dropped_if_the_order_is_deleted_before_its_database_child_exists(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.order()
     ordering.openbao.refuse["run"] = OpenBaoError("OpenBao gave no answer")
@@ -355,7 +357,7 @@ async def test_a_schema_goes_with_an_order_that_was_deleted_before_it_had_a_data
 
 
 @pytest.mark.row("M09")
-async def test_an_order_that_was_restored_without_its_claim_learns_how_it_gets_its_schema_back(
+async def test_collision_of_a_restored_order_gives_the_sql_that_reclaims_its_schema(
     ordering: Ordering,
 ) -> None:
     await ordering.plane()
@@ -373,7 +375,7 @@ async def test_an_order_that_was_restored_without_its_claim_learns_how_it_gets_i
 
 @pytest.mark.row("M26")
 @pytest.mark.parametrize("answers", [True, False])
-async def test_with_the_plane_gone_a_schema_goes_only_if_the_server_says_whose_it_is(
+async def test_without_the_plane_a_schema_is_dropped_only_if_its_ownership_is_confirmed(
     ordering: Ordering, answers: bool
 ) -> None:
     await ordering.plane()
@@ -389,7 +391,7 @@ async def test_with_the_plane_gone_a_schema_goes_only_if_the_server_says_whose_i
 
 
 @pytest.mark.row("M15")
-async def test_a_strangers_database_of_the_childs_name_is_left_alone(ordering: Ordering) -> None:
+async def test_foreign_database_under_the_childs_name_is_left_alone(ordering: Ordering) -> None:
     world = ordering.world
     await ordering.plane()
     ref = await ordering.order()
@@ -403,7 +405,7 @@ async def test_a_strangers_database_of_the_childs_name_is_left_alone(ordering: O
     assert await ordering.database(ref) == theirs
 
 
-async def test_other_databases_are_gone_through_only_for_an_order_that_has_none(
+async def test_all_databases_are_listed_only_for_an_order_without_its_own_database(
     ordering: Ordering, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await ordering.plane()
@@ -444,7 +446,9 @@ async def test_a_new_order_reads_no_database_of_another_order(
 
 @pytest.mark.row("M09")
 @pytest.mark.parametrize("labelled", [True, False])
-async def test_a_database_without_claim_and_schema_still_has_its_name(ordering: Ordering, labelled: bool) -> None:
+async def test_database_without_claim_or_schema_still_blocks_its_name_for_other_orders(
+    ordering: Ordering, labelled: bool
+) -> None:
     await ordering.plane()
     first, namespace = await ordering.ready(), ordering.world.plane_ns
     await ordering.admin.delete_all(LEASE, namespace, manifests.marks(first, "").labels)
@@ -460,7 +464,7 @@ async def test_a_database_without_claim_and_schema_still_has_its_name(ordering: 
 
 
 @pytest.mark.parametrize("served", [False, True])
-async def test_a_store_of_another_provider_is_refused_by_name_and_holds_no_deletion(
+async def test_store_of_another_provider_is_refused_and_does_not_block_deletion(
     ordering: Ordering, served: bool
 ) -> None:
     await ordering.plane()
@@ -492,7 +496,7 @@ async def test_a_policy_edit_reaches_the_live_database(ordering: Ordering) -> No
 
 
 @pytest.mark.row("M21")
-async def test_an_authority_comes_with_tls_and_goes_without_it(ordering: Ordering) -> None:
+async def test_ca_certificate_is_delivered_only_while_tls_is_enabled(ordering: Ordering) -> None:
     world = ordering.world
 
     async def tls(mode: str) -> None:
@@ -550,7 +554,9 @@ async def _served(cluster: Cluster, kind: Kind) -> bool:
 
 
 @pytest.mark.row("M20")
-async def test_keystone_on_another_cluster_and_in_another_namespace(ordering: Ordering, operator_there: None) -> None:
+async def test_database_is_created_on_the_cluster_and_in_the_namespace_of_keystone(
+    ordering: Ordering, operator_there: None
+) -> None:
     """MariaDB and Database are where Keystone is; identity and credential stay beside the plane."""
     world = ordering.world
     keystone = {"mode": "Managed", "targetClusterRef": {"name": TARGET}, "namespace": {"name": world.order_ns}}
@@ -580,7 +586,7 @@ async def test_keystone_on_another_cluster_and_in_another_namespace(ordering: Or
 
 
 @pytest.mark.row("M22")
-async def test_a_refreshed_credential_is_delivered_and_said_once(
+async def test_refreshed_credential_is_delivered_and_logged_once(
     ordering: Ordering, caplog: pytest.LogCaptureFixture
 ) -> None:
     await ordering.plane()
@@ -598,7 +604,7 @@ async def test_a_refreshed_credential_is_delivered_and_said_once(
 
 
 @pytest.mark.row("M22")
-async def test_a_refreshed_credential_is_delivered_while_a_replica_of_the_server_is_away(ordering: Ordering) -> None:
+async def test_refreshed_credential_is_delivered_while_the_server_is_not_ready(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
     await ordering.server("False")
@@ -610,7 +616,9 @@ async def test_a_refreshed_credential_is_delivered_while_a_replica_of_the_server
 
 @pytest.mark.row("M22")
 @pytest.mark.parametrize("away", ["schema", "openbao"])
-async def test_a_refreshed_credential_is_delivered_whatever_else_is_wrong(ordering: Ordering, away: str) -> None:
+async def test_refreshed_credential_is_delivered_despite_a_schema_or_openbao_failure(
+    ordering: Ordering, away: str
+) -> None:
     """The current credential expires within a day, and the repair may take longer."""
     await ordering.plane()
     ref = await ordering.ready()
@@ -626,7 +634,7 @@ async def test_a_refreshed_credential_is_delivered_whatever_else_is_wrong(orderi
 
 
 @pytest.mark.row("M18", "M29")
-async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(ordering: Ordering) -> None:
+async def test_refresh_time_in_the_status_belongs_to_the_delivered_user(ordering: Ordering) -> None:
     """External Secrets writes the Secret first, so its event arrives before the refresh time is reported."""
     await ordering.plane()
     ref = await ordering.ready()
@@ -654,7 +662,7 @@ async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(order
     assert (await ordering.status(ref))["credentialsRefreshedAt"] == "2031-01-02T00:00:00Z"
 
 
-async def test_a_wait_does_not_log_in_at_each_look(ordering: Ordering) -> None:
+async def test_poll_of_a_waiting_order_does_not_log_in_to_openbao(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.order()
     async with ordering.neighbours(external=False):
@@ -670,7 +678,7 @@ async def test_a_wait_does_not_log_in_at_each_look(ordering: Ordering) -> None:
 
 
 @pytest.mark.parametrize("step", ["provision", "removal"])
-async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
+async def test_untrusted_client_certificate_is_reissued_unless_it_is_new(
     ordering: Ordering, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:
     """After a CA renewal, cert-manager keeps the certificate until it expires."""
@@ -700,7 +708,7 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     assert await certificate() == ""
 
 
-async def test_openbao_refusing_is_an_error_of_its_own_kind_and_the_session_is_closed(ordering: Ordering) -> None:
+async def test_openbao_refusal_raises_a_permanent_openbao_error_and_closes_the_session(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.order()
     async with ordering.neighbours():
@@ -713,7 +721,7 @@ async def test_openbao_refusing_is_an_error_of_its_own_kind_and_the_session_is_c
     assert await ordering.database(ref) is None, "no Database before its role"
 
 
-async def test_a_role_that_openbao_stores_otherwise_is_an_error(
+async def test_role_that_openbao_stores_differently_than_written_is_an_error(
     ordering: Ordering, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await ordering.plane()
@@ -731,7 +739,7 @@ async def test_a_role_that_openbao_stores_otherwise_is_an_error(
 
 
 @pytest.mark.row("M29")
-async def test_a_step_that_fails_once_the_role_may_be_there_tells_its_name(
+async def test_step_that_fails_after_the_role_may_exist_still_reports_the_role_name(
     ordering: Ordering, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Manual cleanup needs status.roleName to find the role."""
@@ -764,7 +772,7 @@ async def test_a_step_that_fails_once_the_role_may_be_there_tells_its_name(
 
 @pytest.mark.row("M25")
 @pytest.mark.parametrize("call", ["login", "revoke", "delete"])
-async def test_an_openbao_that_fails_in_teardown_holds_everything(ordering: Ordering, call: str) -> None:
+async def test_openbao_failure_in_teardown_keeps_children_and_finalizer(ordering: Ordering, call: str) -> None:
     await ordering.plane()
     ref = await ordering.ready()
     before = await ordering.children()
@@ -784,7 +792,7 @@ async def test_an_openbao_that_fails_in_teardown_holds_everything(ordering: Orde
 
 
 @pytest.mark.row("M25")
-async def test_a_deletion_waits_for_the_server_and_names_the_way_out(ordering: Ordering) -> None:
+async def test_deletion_waits_for_an_unreachable_server_and_names_the_forced_revocation(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready(deletionPolicy="Delete")
     before = await ordering.children()
@@ -801,7 +809,7 @@ async def test_a_deletion_waits_for_the_server_and_names_the_way_out(ordering: O
 
 
 @pytest.mark.row("M23")
-async def test_what_was_fetched_during_the_teardown_is_revoked_before_the_end(ordering: Ordering) -> None:
+async def test_teardown_revokes_a_second_time_for_credentials_fetched_meanwhile(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
     await ordering.delete(ref)
@@ -812,7 +820,7 @@ async def test_what_was_fetched_during_the_teardown_is_revoked_before_the_end(or
 
 
 @pytest.mark.row("M25")
-async def test_kinds_that_nobody_serves_hold_a_deletion_only_where_the_plane_needs_them(ordering: Ordering) -> None:
+async def test_missing_database_crd_blocks_deletion_only_if_the_plane_issues_credentials(ordering: Ordering) -> None:
     """A plane that issues no credentials may lack mariadb-operator. For other planes the absence may be brief."""
     far: dict[str, Any] = {"services": {"keystone": {"mode": "Managed", "targetClusterRef": {"name": TARGET}}}}
     database = {"clusterRef": {"name": "mariadb"}, "credentialsMode": "Static"}
@@ -836,7 +844,7 @@ async def test_kinds_that_nobody_serves_hold_a_deletion_only_where_the_plane_nee
 
 
 @pytest.mark.row("M26")
-async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
+async def test_role_left_in_openbao_is_logged_only_once_during_a_long_teardown(
     ordering: Ordering, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Only its Database remains, and its deletion is held for a while."""
@@ -866,7 +874,7 @@ async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
 
 
 @pytest.mark.row("M26")
-async def test_with_the_plane_gone_openbao_is_looked_for_where_the_reference_has_it(
+async def test_without_the_plane_teardown_uses_cobaltcores_default_openbao_address(
     ordering: Ordering, caplog: pytest.LogCaptureFixture
 ) -> None:
     await ordering.plane()
@@ -885,7 +893,9 @@ async def test_with_the_plane_gone_openbao_is_looked_for_where_the_reference_has
 
 @pytest.mark.row("M26")
 @pytest.mark.parametrize("gone", ["plane", "store"])
-async def test_a_role_is_deleted_where_it_was_made_whoever_has_gone_first(ordering: Ordering, gone: str) -> None:
+async def test_role_is_deleted_in_its_own_openbao_after_the_store_or_plane_is_gone(
+    ordering: Ordering, gone: str
+) -> None:
     world = ordering.world
     login = {"mountPath": "kubernetes/other", "role": "eso-tenant"}
     vault = {"server": "https://bao.example.org", "auth": {"kubernetes": login}}
@@ -905,7 +915,7 @@ async def test_a_role_is_deleted_where_it_was_made_whoever_has_gone_first(orderi
 
 
 @pytest.mark.row("M26")
-async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(ordering: Ordering) -> None:
+async def test_without_the_plane_a_failed_delete_request_is_retried(ordering: Ordering) -> None:
     """A leftover Database would block its schema name for all later orders."""
     await ordering.plane()
     ref = await ordering.ready()
@@ -925,7 +935,7 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
     assert (len(refused), [each for each in left if not each["metadata"].get("deletionTimestamp")]) == (1, [])
 
 
-async def test_a_name_too_long_for_a_label_is_released_at_once(ordering: Ordering) -> None:
+async def test_order_with_a_name_too_long_for_a_label_is_released_at_once(ordering: Ordering) -> None:
     ref = OrderRef(kind="MariaDBDatabase", cluster="", namespace=ordering.world.order_ns, name="a" * 64)
     await ordering.plane()
     short = await ordering.order(finalizers=(KIND.finalizer,))
@@ -935,7 +945,7 @@ async def test_a_name_too_long_for_a_label_is_released_at_once(ordering: Orderin
     assert ordering.openbao.calls == []
 
 
-async def test_a_dropped_user_is_not_ready_until_it_is_replaced(ordering: Ordering) -> None:
+async def test_order_is_not_ready_until_its_dropped_database_user_is_replaced(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
     ordering.mariadb.users.pop((await ordering.delivered(ref))["username"])
@@ -953,7 +963,7 @@ async def test_a_dropped_user_is_not_ready_until_it_is_replaced(ordering: Orderi
     assert (await ordering.delivered(ref))["username"] == user
 
 
-async def test_a_deletion_names_the_mariadb_that_holds_it(ordering: Ordering) -> None:
+async def test_blocked_deletion_names_the_unready_mariadb(ordering: Ordering) -> None:
     await ordering.plane()
     ref, namespace = await ordering.ready(), ordering.world.plane_ns
     hold = {"metadata": {"finalizers": ["database.k8s.mariadb.com/finalizer"]}}
@@ -965,7 +975,7 @@ async def test_a_deletion_names_the_mariadb_that_holds_it(ordering: Ordering) ->
     assert await ordering.world.steps.check_removal(await ordering.inputs(ref)) == removal
 
 
-async def test_a_deletion_removes_the_role_of_an_interrupted_check(ordering: Ordering) -> None:
+async def test_deletion_removes_the_openbao_role_left_by_an_interrupted_login_check(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
     ordering.openbao.roles[manifests.checking_role_name(ref, ordering.world.plane_ns)] = {}
@@ -974,5 +984,5 @@ async def test_a_deletion_removes_the_role_of_an_interrupted_check(ordering: Ord
     assert ordering.openbao.roles == {}
 
 
-async def test_a_new_order_reads_as_not_yet_observed(ordering: Ordering) -> None:
+async def test_new_order_has_observed_generation_minus_one(ordering: Ordering) -> None:
     assert await ordering.status(await ordering.order()) == {"observedGeneration": -1}

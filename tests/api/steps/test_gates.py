@@ -13,7 +13,7 @@ from workflows.reconcile.payloads import State
 
 
 @pytest.mark.row("P06")
-async def test_without_an_assignment_nothing_is_read_or_written_beyond_the_plane(world: World) -> None:
+async def test_unassigned_namespace_causes_only_a_read_of_the_plane_and_a_status_write(world: World) -> None:
     await world.plane(assigned=False)
     ref = await world.order()
     audit = Audit(world.stack)
@@ -34,7 +34,7 @@ async def test_without_an_assignment_nothing_is_read_or_written_beyond_the_plane
 
 
 @pytest.mark.row("P06")
-async def test_an_assignment_on_another_cluster_is_none(world: World) -> None:
+async def test_assignment_for_another_cluster_does_not_admit_the_order(world: World) -> None:
     await world.plane(clusters=(TARGET,))
     ref = await world.order()
     assert (await run(world.orders.admit, ref)).refused[0].reason == "NamespaceNotAssigned"
@@ -43,7 +43,7 @@ async def test_an_assignment_on_another_cluster_is_none(world: World) -> None:
 
 
 @pytest.mark.row("P06")
-async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: World) -> None:
+async def test_withdrawn_assignment_freezes_the_order_and_leaves_its_project_unchanged(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     before = (await world.live(ref))["status"]
@@ -69,7 +69,7 @@ async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: 
 
 
 @pytest.mark.row("P07")
-async def test_on_a_target_cluster_a_plane_that_is_not_there_reads_like_one_that_does_not_assign(world: World) -> None:
+async def test_on_a_target_cluster_a_missing_plane_looks_like_a_missing_assignment(world: World) -> None:
     dangling = await world.order(cluster=TARGET)
     await world.reconcile(dangling)
     without = await world.conditions(dangling)
@@ -86,7 +86,7 @@ async def test_on_a_target_cluster_a_plane_that_is_not_there_reads_like_one_that
 
 
 @pytest.mark.row("P13")
-async def test_at_home_a_plane_that_is_not_there_is_named_and_the_order_heals_when_it_comes(world: World) -> None:
+async def test_missing_plane_is_reported_on_the_management_cluster_and_the_order_recovers(world: World) -> None:
     ref = await world.order()
     await world.reconcile(ref)
     ready = (await world.conditions(ref))["ProjectReady"]
@@ -100,7 +100,7 @@ async def test_at_home_a_plane_that_is_not_there_is_named_and_the_order_heals_wh
 
 
 @pytest.mark.row("P13")
-async def test_a_plane_is_named_by_a_name_and_never_by_a_path(world: World) -> None:
+async def test_plane_reference_with_path_characters_is_never_resolved_as_a_path(world: World) -> None:
     """Otherwise a tenant could test for the existence of any object that we may read, including Secrets."""
     await world.plane()
     secret = f"{'../' * 7}api/v1/namespaces/{world.plane_ns}/secrets/private"
@@ -112,7 +112,7 @@ async def test_a_plane_is_named_by_a_name_and_never_by_a_path(world: World) -> N
 
 
 @pytest.mark.row("P13")
-async def test_an_unready_admin_credential_is_waited_for_past_the_finalizer_and_keeps_the_status(world: World) -> None:
+async def test_unready_admin_credential_makes_the_order_wait_and_keeps_its_status_fields(world: World) -> None:
     await world.plane(credential=False)
     ref = await world.order()
     await world.reconcile(ref)
@@ -156,7 +156,7 @@ async def test_the_observed_generation_follows_the_order(world: World) -> None:
     assert {t: c["lastTransitionTime"] for t, c in after.items()} == {t: c["lastTransitionTime"] for t, c in before.items()}  # fmt: skip  # noqa: E501
 
 
-async def test_an_order_that_is_gone_or_being_deleted_passes_no_gate(world: World) -> None:
+async def test_gates_are_skipped_for_an_order_that_is_gone_or_being_deleted(world: World) -> None:
     await world.plane()
     ref = await world.order(finalizers=("example.org/hold",))
     await world.delete(ref)

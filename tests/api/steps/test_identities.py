@@ -52,7 +52,7 @@ async def claims(registered: Registered, ref: OrderRef) -> int:
     return sum(each["spec"]["holderIdentity"] == ref.workflow_id for each in found)
 
 
-async def test_another_identity_is_made_anew_and_the_one_before_is_taken_back(registered: Registered) -> None:
+async def test_block_readded_with_another_identity_replaces_the_old_resources(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
     keystone = registered.keystone
@@ -78,7 +78,7 @@ async def test_another_identity_is_made_anew_and_the_one_before_is_taken_back(re
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 1
 
 
-async def test_what_exists_under_the_new_name_is_a_collision_and_left_alone(registered: Registered) -> None:
+async def test_existing_user_under_the_new_name_is_a_collision_and_left_alone(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready(catalog=None)
     keystone = registered.keystone
@@ -117,7 +117,9 @@ async def test_two_orders_that_trade_names_do_not_wait_for_each_other(
 
 
 @pytest.mark.parametrize("create", [True, False])
-async def test_a_project_that_is_created_or_referenced_now_is_another(registered: Registered, create: bool) -> None:
+async def test_switching_between_created_and_referenced_project_replaces_the_child(
+    registered: Registered, create: bool
+) -> None:
     """K-ORC never changes a managementPolicy."""
     registered.keystone.add("Project", "given")
     projects = {True: {"name": "made", "create": True}, False: {"name": "given"}}
@@ -129,7 +131,7 @@ async def test_a_project_that_is_created_or_referenced_now_is_another(registered
     assert registered.keystone.names("Project") == (["given", "made"] if create else ["given"])
 
 
-async def test_another_domain_is_another_user(registered: Registered) -> None:
+async def test_changing_the_domain_replaces_the_user(registered: Registered) -> None:
     await registered.plane()
     registered.keystone.add("Domain", "Other")
     ref = await registered.ready(catalog=None)
@@ -143,7 +145,7 @@ async def test_another_domain_is_another_user(registered: Registered) -> None:
         assert user.fields["domainID"] == registered.keystone.id_of("Domain", domain or "Default")
 
 
-async def test_a_child_that_somebody_renamed_is_put_right_in_place(registered: Registered) -> None:
+async def test_child_renamed_by_hand_is_repaired_in_place(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready(catalog=None)
     before, name = await uid(registered, ref, "user"), registered.name(ref, "user")
@@ -162,7 +164,7 @@ async def test_a_child_that_somebody_renamed_is_put_right_in_place(registered: R
         assert (live["metadata"]["uid"], live["spec"]["resource"]["name"]) == (before, "images")
 
 
-async def test_a_block_that_goes_and_comes_back_as_it_was_is_left_alone(registered: Registered) -> None:
+async def test_block_removed_and_readded_unchanged_causes_no_writes(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
     before = await registered.versions()

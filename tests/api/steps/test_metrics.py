@@ -43,7 +43,7 @@ async def order_with(stack: Stack, project: str) -> kube.Object:
 
 
 @pytest.mark.row("O01")
-async def test_refusals_and_waits_of_a_real_step_are_no_errors_and_a_403_is(
+async def test_error_metric_counts_a_403_but_not_refusals_or_waits(
     api_stack: Stack, told: Told, tmp_path: Path
 ) -> None:
     clusters = Clusters(await connect_management(kube.kubeconfig(api_stack, "management", "operator")), "c5c3-clusters")

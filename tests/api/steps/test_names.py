@@ -35,7 +35,7 @@ async def lawless(world: World) -> AsyncIterator[World]:
         yield world
 
 
-async def test_63_bytes_are_served_and_64_are_refused_at_admission(world: World) -> None:
+async def test_name_of_63_bytes_works_and_longer_names_are_refused_at_admission(world: World) -> None:
     await world.plane()
     for name in ("x" * 64, "x" * 253):
         with pytest.raises(ClusterError, match=r"metadata\.name must be at most 63 bytes"):
@@ -47,7 +47,7 @@ async def test_63_bytes_are_served_and_64_are_refused_at_admission(world: World)
     assert await world.names() == []
 
 
-async def test_longer_names_get_a_reason_and_go_at_once_where_no_rule_stops_them(lawless: World) -> None:
+async def test_overlong_name_that_passed_admission_reports_an_error_and_is_deleted_at_once(lawless: World) -> None:
     world = lawless
     audit = Audit(world.stack)
     for name in ("x" * 64, "y" * 63 + ".z" * 95):
@@ -69,7 +69,7 @@ async def test_longer_names_get_a_reason_and_go_at_once_where_no_rule_stops_them
     assert writes(await audit.asked(world.plane_ns)) == []
 
 
-async def test_a_cluster_name_too_long_is_said_never_looked_at_again_and_holds_no_deletion(world: World) -> None:
+async def test_overlong_cluster_name_is_reported_is_not_polled_and_does_not_block_deletion(world: World) -> None:
     await world.plane()
     long, fits = "c" * 64, "d" * 63
     kubeconfig = await asyncio.to_thread(kube.kubeconfig(world.stack, "target", "operator").read_bytes)

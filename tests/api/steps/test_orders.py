@@ -66,7 +66,7 @@ def before_a_put(world: World, happens: Callable[[], Awaitable[object]]) -> Orde
 # -- reading ---------------------------------------------------------------------------------------------------------
 
 
-async def test_a_vanished_order_is_gone_and_any_other_error_is_an_error(world: World) -> None:
+async def test_only_a_missing_order_counts_as_gone_and_other_read_errors_are_raised(world: World) -> None:
     ref = await world.order()
     for step in ("admit", "examine"):
         for status in (0, 429, 500, 503):
@@ -82,7 +82,7 @@ async def test_a_vanished_order_is_gone_and_any_other_error_is_an_error(world: W
         assert (await run(getattr(world.orders, step), ref)).state is State.GONE
 
 
-async def test_an_unreadable_plane_is_retried_and_then_a_trouble_never_an_absent_plane(world: World) -> None:
+async def test_unreadable_plane_is_retried_then_reported_and_never_counts_as_missing(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     orders = failing(world, "controlplanes", 503)
@@ -97,21 +97,21 @@ async def test_an_unreadable_plane_is_retried_and_then_a_trouble_never_an_absent
         assert seen.refused == ()
 
 
-async def test_an_order_on_a_cluster_that_nobody_registered_is_skipped(world: World) -> None:
+async def test_order_on_an_unregistered_cluster_is_skipped(world: World) -> None:
     audit = Audit(world.stack)
     ref = OrderRef(kind="KeystoneProject", cluster="nowhere", namespace=world.order_ns, name="reporting")
     assert (await run(world.orders.admit, ref)).state is State.GONE
     assert writes(await audit.asked(world.plane_ns, world.order_ns)) == []
 
 
-async def test_an_order_that_goes_while_it_gets_its_finalizer_is_gone(world: World) -> None:
+async def test_order_deleted_while_its_finalizer_is_added_counts_as_gone(world: World) -> None:
     await world.plane()
     ref = await world.order()
     steps = before_a_put(world, lambda: world.delete(ref))
     assert (await run(steps.admit, ref)).state is State.GONE
 
 
-async def test_a_finalizer_that_is_refused_is_a_trouble_that_the_order_can_tell(world: World) -> None:
+async def test_refused_finalizer_is_returned_as_a_problem_to_report_in_the_status(world: World) -> None:
     """A policy that freezes orders also refuses our finalizer. Without a status, the user could not fix it."""
     await world.plane()
     ref = await world.order()
@@ -125,7 +125,7 @@ async def test_a_finalizer_that_is_refused_is_a_trouble_that_the_order_can_tell(
     assert admitted.order.uid == (await world.live(ref))["metadata"]["uid"]
 
 
-async def test_a_webhook_that_stays_down_is_told_as_well(world: World) -> None:
+async def test_failing_webhook_is_retried_and_then_returned_as_a_problem_to_report(world: World) -> None:
     """The API server returns 500 for a required webhook that is down, so the step is retried first."""
     await world.plane()
     ref = await world.order()
@@ -142,7 +142,7 @@ async def test_a_webhook_that_stays_down_is_told_as_well(world: World) -> None:
     assert admitted.order.uid
 
 
-async def test_a_finalizer_never_overwrites_what_another_wrote_meanwhile(world: World) -> None:
+async def test_adding_the_finalizer_keeps_a_concurrent_edit(world: World) -> None:
     await world.plane()
     ref = await world.order()
     steps = before_a_put(world, lambda: world.annotate(ref, "example.org/note", "theirs"))
@@ -163,7 +163,7 @@ def said(status: bool, reason: str, message: str = "words") -> Outcome:
 
 
 @pytest.mark.row("S19")
-async def test_time_moves_only_with_the_status_and_ready_sums_up(world: World) -> None:
+async def test_transition_time_changes_only_with_the_status_and_ready_summarizes_conditions(world: World) -> None:
     await world.plane()
     ref = await world.order()
 
@@ -195,7 +195,7 @@ async def test_time_moves_only_with_the_status_and_ready_sums_up(world: World) -
 
 
 @pytest.mark.row("S19")
-async def test_without_its_condition_ready_is_not_true_and_a_wiped_status_comes_back(world: World) -> None:
+async def test_ready_is_false_without_the_kinds_condition_and_a_wiped_status_is_restored(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     before = (await world.live(ref))["status"]
@@ -211,7 +211,7 @@ async def test_without_its_condition_ready_is_not_true_and_a_wiped_status_comes_
     assert (await world.conditions(ref))["Ready"]["status"] == "True"
 
 
-async def test_a_status_is_written_only_onto_the_version_it_was_decided_on(world: World) -> None:
+async def test_status_is_not_written_onto_a_changed_deleted_or_recreated_order(world: World) -> None:
     await world.plane()
     ref = await world.order()
     seen = await run(world.orders.admit, ref)
@@ -254,7 +254,7 @@ async def test_release_writes_nothing_when_our_finalizer_is_not_there(world: Wor
 
 
 @pytest.mark.row("S28")
-async def test_with_the_control_planes_kind_missing_no_finalizer_is_released(world: World) -> None:
+async def test_missing_controlplane_crd_releases_no_finalizer(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     frozen = await world.order("other")
@@ -310,7 +310,7 @@ async def _restore(world: World, live: dict[str, Any]) -> None:
 
 
 @pytest.mark.row("S28")
-async def test_an_order_kind_that_is_not_served_is_an_error_and_never_a_vanished_order(world: World) -> None:
+async def test_unserved_order_kind_is_an_error_and_never_counts_as_a_deleted_order(world: World) -> None:
     ref = OrderRef(kind="KeystoneProject", cluster="", namespace=world.order_ns, name="reporting")
     meddled = Meddled(world.clusters.management)
     orders = through(meddled)
@@ -365,7 +365,7 @@ async def waiting(world: World, ref: OrderRef) -> Wait:
     )  # fmt: skip
 
 
-async def test_a_look_writes_nothing_and_says_when_the_next_is(world: World) -> None:
+async def test_poll_writes_nothing_and_returns_the_delay_until_the_next_poll(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
@@ -382,7 +382,7 @@ async def test_a_look_writes_nothing_and_says_when_the_next_is(world: World) -> 
     ]  # fmt: skip
 
 
-async def test_what_calls_for_a_reconciliation(world: World) -> None:
+async def test_poll_requests_a_reconciliation_when_a_child_or_the_order_changes(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
@@ -416,7 +416,7 @@ async def test_what_calls_for_a_reconciliation(world: World) -> None:
     assert await looks(world, ref, wait) is None
 
 
-async def test_a_frozen_order_and_a_missing_finalizer_are_noticed(world: World) -> None:
+async def test_poll_notices_a_new_plane_and_a_missing_finalizer(world: World) -> None:
     ref = await world.order()
     wait = await waiting(world, ref)
     assert await looks(world, ref, wait) is not None
@@ -430,7 +430,7 @@ async def test_a_frozen_order_and_a_missing_finalizer_are_noticed(world: World) 
     assert await looks(world, ref, wait) is None
 
 
-async def test_an_order_on_a_target_cluster_is_refreshed_in_any_case(world: World) -> None:
+async def test_order_on_a_target_cluster_is_reconciled_after_ten_minutes_without_changes(world: World) -> None:
     await world.plane()
     ref = await world.ready(cluster=TARGET)
     wait = await waiting(world, ref)
@@ -444,7 +444,7 @@ async def test_an_order_on_a_target_cluster_is_refreshed_in_any_case(world: Worl
     assert await looks(world, ref, wait, age=600) is None
 
 
-async def test_a_missing_child_calls_for_a_reconciliation_of_a_converged_order(world: World) -> None:
+async def test_poll_of_a_ready_order_requests_a_reconciliation_for_an_edited_or_missing_child(world: World) -> None:
     await world.plane()
     ref = await world.ready(cluster=TARGET)
     wait = await waiting(world, ref)

@@ -58,7 +58,7 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(world: Wor
 
 
 @pytest.mark.parametrize("where", ["order", "plane"])
-async def test_a_served_order_is_still_looked_at_but_not_repaired_nor_deleted(world: World, where: str) -> None:
+async def test_paused_order_is_observed_but_neither_repaired_nor_torn_down(world: World, where: str) -> None:
     await world.plane()
     ref = await world.ready()
     await pause(world, ref, where)
@@ -78,7 +78,7 @@ async def test_a_served_order_is_still_looked_at_but_not_repaired_nor_deleted(wo
     assert (await world.removal(ref)).order.paused == ""
 
 
-async def test_a_pause_that_comes_after_the_look_holds_the_first_write(world: World) -> None:
+async def test_pause_after_the_order_was_read_blocks_the_first_write(world: World) -> None:
     await world.plane()
     ref = await world.order()
     inputs = await world.inputs(ref)
@@ -100,7 +100,7 @@ async def test_a_pause_that_comes_after_the_look_holds_the_first_write(world: Wo
     assert "deletionTimestamp" not in live["metadata"]
 
 
-async def test_a_pause_of_the_plane_that_comes_after_the_look_holds_the_first_write(
+async def test_pause_of_the_plane_after_it_was_read_blocks_the_first_write(
     world: World, registered: Registered
 ) -> None:
     """Every step checks the plane as well as the order before it writes."""
@@ -139,7 +139,7 @@ async def test_with_the_plane_gone_a_paused_order_is_still_not_torn_down(world: 
     assert "deletionTimestamp" not in live["metadata"]
 
 
-async def test_any_other_value_is_no_pause(world: World) -> None:
+async def test_only_the_exact_value_true_pauses_an_order(world: World) -> None:
     await world.plane()
     ref = await world.order()
     for value in ("false", "", "True", "yes"):
@@ -147,7 +147,7 @@ async def test_any_other_value_is_no_pause(world: World) -> None:
         assert (await run(world.orders.admit, ref)).order.paused == ""
 
 
-async def test_who_is_not_assigned_does_not_learn_from_a_pause_that_the_plane_exists(world: World) -> None:
+async def test_paused_plane_does_not_reveal_its_existence_to_an_unassigned_namespace(world: World) -> None:
     ref = await world.order(cluster=TARGET)
     await world.reconcile(ref)
     before = await world.conditions(ref)
@@ -157,7 +157,7 @@ async def test_who_is_not_assigned_does_not_learn_from_a_pause_that_the_plane_ex
     assert await world.conditions(ref) == before
 
 
-async def test_a_paused_order_that_lost_the_name_rests(world: World) -> None:
+async def test_poll_of_a_paused_colliding_order_agrees_with_its_reconciliation(world: World) -> None:
     """Polls must decide as reconciliations do, or every poll would request a reconciliation."""
     await world.plane()
     winner, loser = await world.order("first", "finance"), await world.order("second", "finance")

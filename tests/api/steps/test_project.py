@@ -94,7 +94,7 @@ async def test_nothing_is_created_while_the_probe_is_pending(world: World) -> No
     assert "bad filter" in found.message
 
 
-async def test_the_probe_and_the_project_are_what_the_contract_lists(world: World) -> None:
+async def test_probe_project_and_claim_are_created_with_the_expected_fields(world: World) -> None:
     await world.plane()
     ref = await world.order(project="finance")
     uid = (await world.live(ref))["metadata"]["uid"]
@@ -151,7 +151,7 @@ async def test_a_project_that_is_not_available_yet_is_waited_for(world: World) -
 
 @pytest.mark.row("P04")
 @pytest.mark.parametrize("reason", ["InvalidConfiguration", "UnrecoverableError"])
-async def test_a_terminal_error_reads_failed_with_the_words_of_korc(world: World, reason: str) -> None:
+async def test_terminal_korc_error_is_reported_as_failed_with_korcs_message(world: World, reason: str) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
@@ -167,7 +167,7 @@ async def test_a_terminal_error_reads_failed_with_the_words_of_korc(world: World
     assert (await verdict(world, ref)).reason == reasons.WAITING
 
 
-async def test_a_resource_that_somebody_deleted_reads_failed(world: World) -> None:
+async def test_project_deleted_in_keystone_is_reported_as_failed(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
@@ -179,7 +179,7 @@ async def test_a_resource_that_somebody_deleted_reads_failed(world: World) -> No
 
 
 @pytest.mark.row("P04")
-async def test_a_name_that_korc_does_not_take_reads_error_with_the_limit(world: World) -> None:
+async def test_name_too_long_for_korc_raises_an_error_that_gives_the_limit(world: World) -> None:
     await world.plane()
     ref = await world.order(project="x" * 65)
     with pytest.raises(ApplicationError) as caught:
@@ -191,7 +191,7 @@ async def test_a_name_that_korc_does_not_take_reads_error_with_the_limit(world: 
 
 
 @pytest.mark.row("P04")
-async def test_an_api_server_that_refuses_the_child_is_an_error_and_never_a_verdict(world: World) -> None:
+async def test_child_refused_by_the_api_server_raises_an_error_instead_of_returning_a_verdict(world: World) -> None:
     await world.plane()
     ref = await world.order()
     inputs = await world.inputs(ref)
@@ -227,7 +227,7 @@ async def test_several_existing_projects_are_a_collision_too(world: World) -> No
 
 
 @pytest.mark.row("K04")
-async def test_on_a_managed_plane_nothing_is_classified(world: World) -> None:
+async def test_keystone_errors_are_not_classified_on_a_managed_plane(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await provision(world, ref)
@@ -251,7 +251,7 @@ async def test_on_a_managed_plane_nothing_is_classified(world: World) -> None:
         ("No suitable endpoint could be found in the service catalog.", "CatalogEndpointMismatch"),
     ],
 )
-async def test_on_an_external_plane_the_waits_are_classified(world: World, text: str, reason: str) -> None:
+async def test_keystone_errors_get_specific_reasons_on_an_external_plane(world: World, text: str, reason: str) -> None:
     await world.plane(external=True)
     ref = await world.order()
     await provision(world, ref)
@@ -314,7 +314,7 @@ async def test_a_foreign_object_at_the_probes_name_is_refused(world: World, answ
     assert await world.children() == theirs
 
 
-async def test_a_foreign_probe_is_never_dropped_for_a_latched_project(world: World) -> None:
+async def test_foreign_probe_is_not_deleted_to_clear_a_latched_error(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
@@ -347,7 +347,7 @@ async def test_a_foreign_probe_does_not_decide_a_removal_and_is_left_alone(world
     assert world.probe_of(ref) in removal.left[0]
 
 
-async def test_a_project_that_appears_between_look_and_apply_is_not_overwritten(world: World) -> None:
+async def test_foreign_project_that_appears_between_read_and_apply_is_not_overwritten(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await provision(world, ref)
@@ -362,7 +362,7 @@ async def test_a_project_that_appears_between_look_and_apply_is_not_overwritten(
     assert await world.korc.projects.get(world.project_of(ref)) == theirs
 
 
-async def test_an_apply_lands_on_the_object_that_was_read_or_on_none(world: World) -> None:
+async def test_apply_and_delete_do_not_touch_an_object_recreated_under_the_same_name(world: World) -> None:
     await world.plane()
     ref = await world.order()
     inputs = await world.inputs(ref)
@@ -382,7 +382,7 @@ async def test_an_apply_lands_on_the_object_that_was_read_or_on_none(world: Worl
 # -- drift -----------------------------------------------------------------------------------------------------------
 
 
-async def test_an_edited_project_is_brought_back_and_a_deleted_one_is_made_anew(world: World) -> None:
+async def test_edited_project_is_repaired_and_deleted_project_is_recreated(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
@@ -407,7 +407,7 @@ async def test_an_edited_project_is_brought_back_and_a_deleted_one_is_made_anew(
     assert name in await world.names()
 
 
-async def test_a_probe_of_another_plane_or_name_is_asked_anew(world: World) -> None:
+async def test_probe_with_an_edited_filter_is_deleted_and_recreated(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await provision(world, ref)
@@ -435,7 +435,7 @@ async def untagged(world: World, ref: OrderRef) -> str:
     return name
 
 
-async def test_a_latch_is_cleared_at_once_if_k_orc_finds_nothing_but_ours(world: World) -> None:
+async def test_latched_error_of_a_tagged_project_is_cleared_without_a_probe(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
@@ -445,7 +445,7 @@ async def test_a_latch_is_cleared_at_once_if_k_orc_finds_nothing_but_ours(world:
     assert await world.names() == [name]
 
 
-async def test_a_latch_is_cleared_only_once_a_fresh_probe_says_absent(world: World) -> None:
+async def test_latched_error_is_cleared_only_after_a_fresh_probe_finds_no_project(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
@@ -481,7 +481,7 @@ async def test_a_latch_is_cleared_only_once_a_fresh_probe_says_absent(world: Wor
     assert (await verdict(world, ref)).reason == reasons.PROVISIONED
 
 
-async def test_a_latch_is_never_cleared_onto_a_strangers_project(world: World) -> None:
+async def test_latched_error_is_not_cleared_if_a_foreign_project_has_the_name(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
@@ -494,7 +494,7 @@ async def test_a_latch_is_never_cleared_onto_a_strangers_project(world: World) -
     assert _progressing(await world.korc.projects.there(name)) == "InvalidConfiguration"
 
 
-async def test_a_latch_of_a_child_with_an_id_is_cleared_once_its_resource_is_found(world: World) -> None:
+async def test_latched_error_of_a_child_with_an_id_is_cleared_once_its_resource_is_found(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
@@ -507,7 +507,7 @@ async def test_a_latch_of_a_child_with_an_id_is_cleared_once_its_resource_is_fou
     assert live["status"]["id"] == KNOWN
 
 
-async def test_a_misconfiguration_stays_latched(world: World) -> None:
+async def test_error_caused_by_a_misconfiguration_is_not_cleared(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
@@ -525,7 +525,7 @@ def _progressing(live: dict[str, Any]) -> str | None:
     return next((c["reason"] for c in conditions if c["type"] == "Progressing"), None)
 
 
-async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits_for_the_next_reconciliation(
+async def test_clearing_a_latched_error_raises_on_403_and_is_postponed_on_other_failures(
     world: World,
 ) -> None:
     await world.plane()
@@ -556,7 +556,7 @@ async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits
         assert UNLATCHED_AT not in live["metadata"].get("annotations", {})
 
 
-async def test_any_name_reaches_korc_letter_by_letter(world: World) -> None:
+async def test_project_name_with_special_characters_reaches_korc_unchanged(world: World) -> None:
     """The server parses an apply as YAML, which treats some characters specially."""
     await world.plane()
     name = "😀\U0010ffff漢é\x7f\x85\u2028\ufeff'\"\\ud83d\\\n\t:#{}"
@@ -565,7 +565,7 @@ async def test_any_name_reaches_korc_letter_by_letter(world: World) -> None:
     assert (await world.korc.projects.there(world.project_of(ref)))["spec"]["resource"]["name"] == name
 
 
-async def test_a_plane_without_a_namespace_is_the_one_beside_the_order(world: World) -> None:
+async def test_plane_reference_without_a_namespace_means_the_orders_namespace(world: World) -> None:
     beside = dataclasses.replace(world, plane_ns=world.order_ns)
     await beside.plane()
     body = {"metadata": {"name": "beside", "namespace": world.order_ns}, "spec": {"controlPlaneRef": {"name": "cp"}}}
@@ -603,7 +603,7 @@ async def _overruled(world: World) -> AsyncIterator[None]:
             await world.admin.delete(kind, "", name, live["metadata"]["uid"])
 
 
-async def test_a_field_that_a_policy_changes_back_is_named_and_not_written_for_ever(world: World) -> None:
+async def test_field_that_a_policy_keeps_reverting_is_reported_after_three_writes(world: World) -> None:
     """Regression test: every reconciliation made twelve writes, and the order reported nothing."""
     await world.plane()
     ref = await world.order()

@@ -78,7 +78,7 @@ def referring(ref: OrderRef, world: World, kind: str, project: str, plane: str =
 
 
 @pytest.mark.parametrize("cluster", ["", TARGET])
-async def test_references_hold_the_deletion_assignments_first(world: World, cluster: str) -> None:
+async def test_deletion_waits_for_referring_assignments_and_then_for_credentials(world: World, cluster: str) -> None:
     await world.plane()
     ref = await world.ready(cluster=cluster)
     home = world.home(cluster)
@@ -129,7 +129,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
 # -- deletion order --------------------------------------------------------------------------------------------------
 
 
-async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(world: World) -> None:
+async def test_without_the_plane_teardown_deletes_the_children_and_releases_the_order(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     await world.delete_plane()
@@ -141,7 +141,7 @@ async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(wor
     assert await world.leases() == []
 
 
-async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(world: World) -> None:
+async def test_without_the_plane_a_failed_delete_request_is_retried(world: World) -> None:
     """The order is released afterwards, so a remaining child would never be cleaned up."""
     await world.plane()
     ref = await world.ready()
@@ -160,7 +160,7 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
     assert (refused, await policy(world, ref)) == (["DELETE projects"], (None, True))
 
 
-async def test_with_plane_and_k_orc_gone_no_claim_is_left(world: World) -> None:
+async def test_claims_are_deleted_even_if_the_plane_and_korcs_crd_are_gone(world: World) -> None:
     """A leftover claim would block the name for all later orders."""
     await world.plane()
     ref = await world.ready()
@@ -178,7 +178,7 @@ async def test_with_plane_and_k_orc_gone_no_claim_is_left(world: World) -> None:
     assert await world.leases() == []
 
 
-async def test_nothing_that_only_looks_like_a_child_is_deleted(world: World) -> None:
+async def test_objects_that_only_resemble_children_are_not_deleted(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     spec = {
@@ -212,7 +212,7 @@ async def test_nothing_that_only_looks_like_a_child_is_deleted(world: World) -> 
 # -- children without an id ------------------------------------------------------------------------------------------
 
 
-async def test_what_korc_takes_up_between_look_and_delete_is_not_deleted_by_name(world: World) -> None:
+async def test_child_that_korc_starts_creating_between_read_and_delete_is_not_deleted_by_name(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
@@ -240,7 +240,7 @@ async def test_what_korc_takes_up_between_look_and_delete_is_not_deleted_by_name
     assert await policy(world, ref) == (None, True)
 
 
-async def test_a_tagged_project_without_an_id_is_deleted_once_keystone_answers_and_a_strangers_stays(
+async def test_tagged_project_without_an_id_is_deleted_and_a_foreign_namesake_stays(
     world: World,
 ) -> None:
     ref = await without_id(world, tagged=True)
@@ -256,7 +256,7 @@ async def test_a_tagged_project_without_an_id_is_deleted_once_keystone_answers_a
 # -- refusals --------------------------------------------------------------------------------------------------------
 
 
-async def test_a_server_that_does_not_answer_never_looks_like_nothing_left(world: World) -> None:
+async def test_api_server_failure_never_counts_as_a_finished_removal(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)
@@ -277,7 +277,7 @@ async def test_a_server_that_does_not_answer_never_looks_like_nothing_left(world
     assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
 
 
-async def test_a_removal_writes_nothing_for_an_order_that_is_another_by_now(world: World) -> None:
+async def test_stale_removal_writes_nothing_for_an_order_recreated_under_the_same_name(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)
@@ -296,7 +296,7 @@ async def test_a_removal_writes_nothing_for_an_order_that_is_another_by_now(worl
     assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
 
 
-async def test_the_children_of_an_order_that_went_unseen_go_unless_another_has_come(world: World) -> None:
+async def test_children_of_a_vanished_order_are_deleted_unless_the_order_was_recreated(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)

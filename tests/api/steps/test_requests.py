@@ -41,7 +41,7 @@ async def test_a_reconciliation_that_changes_nothing_reads_five_objects_and_writ
     ]  # fmt: skip
 
 
-async def test_a_removal_costs_what_it_needs(world: World) -> None:
+async def test_teardown_stays_within_18_requests_and_five_writes(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)

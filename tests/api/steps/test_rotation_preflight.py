@@ -38,7 +38,9 @@ async def backdate(registered: Registered, ref: OrderRef) -> None:
     await registered.admin.patch(*where, {"status": {"refreshTime": "2020-01-01T00:00:00Z"}}, sub="status")
 
 
-async def test_an_old_fetch_is_no_proof(registered: Registered, waiting: OrderRef) -> None:
+async def test_rotation_waits_for_a_fresh_fetch_of_the_delivered_secret(
+    registered: Registered, waiting: OrderRef
+) -> None:
     await backdate(registered, waiting)
     await registered.eso.fetch(delivery.consumer_name(waiting))
     await backdate(registered, waiting)

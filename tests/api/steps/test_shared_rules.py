@@ -38,7 +38,7 @@ async def gated(order: Order, reason: str, requeue: float | None, *words: str) -
 
 @pytest.mark.row("U03", "R20", "AC27")
 @every_kind
-async def test_gates_read_on_every_condition(tenant: Tenant, kind: str) -> None:
+async def test_gate_refusal_is_reported_on_every_condition(tenant: Tenant, kind: str) -> None:
     await tenant.world.assign(TARGET)  # the namespace may still register services
     await tenant.world.credential(False)
     order = await tenant.order(kind)
@@ -52,7 +52,7 @@ async def test_gates_read_on_every_condition(tenant: Tenant, kind: str) -> None:
 
 
 @pytest.mark.row("U08")
-async def test_names_too_long_for_a_label_hold_no_deletion(tenant: Tenant) -> None:
+async def test_overlong_order_or_cluster_name_is_reported_and_does_not_block_deletion(tenant: Tenant) -> None:
     world, long = tenant.world, "x" * 64
     async with without_rules(world, KEYSTONE_USER):
         order = await tenant.order(USER, long, cluster=TARGET)
@@ -70,7 +70,7 @@ async def test_names_too_long_for_a_label_hold_no_deletion(tenant: Tenant) -> No
 
 @pytest.mark.row("U27", "U28", "R15", "R20", "R24", "AC22", "AC27", "AC29")
 @every_kind
-async def test_an_order_of_the_reference_is_carried_on_and_torn_down_while_frozen(tenant: Tenant, kind: str) -> None:
+async def test_order_from_cobaltcore_is_taken_over_and_can_be_torn_down_while_frozen(tenant: Tenant, kind: str) -> None:
     world, order = tenant.world, await given.order_of(tenant, kind)
     before = await order.status()
     if kind == CREDENTIAL:  # its login gets the ids, and its credential a note of the roles
@@ -117,7 +117,7 @@ async def test_without_the_plane_one_reconciliation_deletes_everything(tenant: T
 
 @pytest.mark.row("U22", "U30", "AC24")
 @pytest.mark.parametrize("kind", [USER, CREDENTIAL])
-async def test_a_frozen_or_paused_order_stands_still_and_catches_up(tenant: Tenant, kind: str) -> None:
+async def test_frozen_or_paused_order_writes_nothing_and_rotates_once_resumed(tenant: Tenant, kind: str) -> None:
     world, order = tenant.world, await given.order_of(tenant, kind)
     stem, field, infix = (
         ("password", "passwordGeneration", "Password") if kind == USER else ("secret", "credentialGeneration", "")

@@ -36,7 +36,7 @@ async def drop_store(world: World, namespace: str) -> None:
     await world.admin.delete(SECRET_STORE, namespace, STORE, live["metadata"]["uid"])
 
 
-async def test_a_store_that_lacks_its_client_certificate_is_not_given_up(registered: Registered) -> None:
+async def test_store_that_is_merely_not_ready_does_not_count_as_gone(registered: Registered) -> None:
     await registered.store(ready=False)
     world, mine = registered.world, push(registered.world.order_ns)
     management = world.clusters.management
@@ -47,7 +47,7 @@ async def test_a_store_that_lacks_its_client_certificate_is_not_given_up(registe
     assert await stores.is_stranded(management, push(world.order_ns, "PushSecret synced")), "words do not count"
 
 
-async def test_a_store_that_nobody_can_ask_for_is_not_given_up(registered: Registered) -> None:
+async def test_store_that_cannot_be_looked_up_does_not_count_as_gone(registered: Registered) -> None:
     meddled = Meddled(registered.world.clusters.management)
 
     async def refuse(call: Call) -> None:
@@ -60,7 +60,7 @@ async def test_a_store_that_nobody_can_ask_for_is_not_given_up(registered: Regis
     assert not await stores.is_stranded(registered.world.clusters.management, found_by_labels)
 
 
-async def test_in_a_namespace_that_is_deleted_missing_login_data_counts(registered: Registered) -> None:
+async def test_store_without_login_data_counts_as_gone_in_a_terminating_namespace(registered: Registered) -> None:
     """The login data cannot be re-created there, so the namespace would never finish terminating."""
     world = registered.world
     namespace, management = f"{world.order_ns}-going", world.clusters.management

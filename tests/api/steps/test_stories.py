@@ -22,7 +22,7 @@ def test_an_undisturbed_order_is_served_on_a_real_api_server(kind: type[Story], 
 
 @pytest.mark.prove
 @pytest.mark.parametrize("name", KNOWN)
-def test_known_stories_on_a_real_api_server(name: str, world: World) -> None:
+def test_known_stories_pass_on_a_real_api_server(name: str, world: World) -> None:
     kind, korc, lines = KNOWN[name]
     clock.run(kind(korc, world).play([line.strip() for line in lines.splitlines()]))
 
@@ -30,5 +30,5 @@ def test_known_stories_on_a_real_api_server(name: str, world: World) -> None:
 @pytest.mark.prove
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("kind", ON_A_REAL_SERVER)
-def test_a_tenth_as_many_stories_on_a_real_api_server(kind: type[Story], world: World) -> None:
+def test_random_stories_pass_on_a_real_api_server(kind: type[Story], world: World) -> None:
     stories(kind, 5 * KINDS[kind], derandomize=True, real=world)

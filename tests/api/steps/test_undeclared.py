@@ -30,7 +30,7 @@ def imported(**filter_: str) -> Object:
 
 
 @pytest.mark.row("S13", "S14")
-async def test_a_child_that_comes_back_goes_with_the_next_reconciliation_over_a_ready_order(
+async def test_undeclared_child_restored_beside_a_ready_order_is_deleted(
     registered: Registered,
 ) -> None:
     await registered.plane()
@@ -50,7 +50,7 @@ async def test_a_child_that_comes_back_goes_with_the_next_reconciliation_over_a_
 
 
 @pytest.mark.row("S13")
-async def test_a_block_that_comes_back_undeclared_goes(registered: Registered) -> None:
+async def test_restored_children_of_an_undeclared_block_are_deleted(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready(account=None)
     before = await registered.names()
@@ -74,7 +74,7 @@ async def test_a_block_that_comes_back_undeclared_goes(registered: Registered) -
 
 
 @pytest.mark.row("S13", "S15")
-async def test_a_deletion_takes_what_another_order_of_the_name_has_left(registered: Registered) -> None:
+async def test_teardown_removes_children_left_by_an_earlier_order_of_the_same_name(registered: Registered) -> None:
     """A user is left behind if the finalizer is removed by hand, or an older spec is restored."""
     await registered.plane()
     registered.keystone.add("Domain", "Other")
@@ -89,7 +89,9 @@ async def test_a_deletion_takes_what_another_order_of_the_name_has_left(register
 
 
 @pytest.mark.row("S12", "S14")
-async def test_a_tenants_secret_under_a_passwords_name_hides_nothing(registered: Registered) -> None:
+async def test_tenants_secret_named_like_a_password_affects_neither_reconciliation_nor_teardown(
+    registered: Registered,
+) -> None:
     """In the order's own namespace, with both labels: it is neither the password nor in the way of its removal."""
     await registered.plane()
     ref = await registered.ready()
@@ -108,7 +110,7 @@ async def test_a_tenants_secret_under_a_passwords_name_hides_nothing(registered:
 
 
 @pytest.mark.row("S12")
-async def test_strangers_delivery_objects_of_other_names_are_nobodys(registered: Registered) -> None:
+async def test_foreign_external_secret_with_our_labels_and_another_name_is_left_alone(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
     meta = {"name": "mine", "namespace": ref.namespace, "labels": manifests.labels(ref)}

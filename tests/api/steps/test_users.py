@@ -24,7 +24,7 @@ async def due(tenant: Tenant) -> Order:
 
 
 @pytest.mark.row("U07", "U27", "U30")
-async def test_each_wait_has_its_reason_and_heals(tenant: Tenant) -> None:
+async def test_each_wait_has_its_reason_and_the_user_then_becomes_ready(tenant: Tenant) -> None:
     user, plane_ns = await tenant.order(USER, userName="Ann", passwordGeneration=3), tenant.world.plane_ns
     await tenant.registered.store(False, plane_ns)
     with tenant.untouched():
@@ -64,7 +64,7 @@ async def test_each_wait_has_its_reason_and_heals(tenant: Tenant) -> None:
 
 @pytest.mark.row("U06")
 @pytest.mark.parametrize("first", [0, 2, None], ids=["an order first", "a registration first", "at once"])
-async def test_one_of_the_rivals_for_a_name_gets_it(tenant: Tenant, first: int | None) -> None:
+async def test_exactly_one_of_three_orders_gets_a_contested_user_name(tenant: Tenant, first: int | None) -> None:
     tenant.keystone.add("Project", "service")
     rivals = [
         await tenant.order(USER, "one", userName="ann"),
@@ -158,7 +158,7 @@ async def test_a_due_rotation_waits_for_the_delivery(tenant: Tenant, due: Order)
 
 
 @pytest.mark.row("U15")
-async def test_a_due_rotation_waits_until_keystone_is_published(tenant: Tenant) -> None:
+async def test_due_rotation_waits_until_keystone_has_a_public_endpoint(tenant: Tenant) -> None:
     user = await tenant.order(USER, cluster=TARGET)
     await user.settle()
     await user.set_status(lastPasswordRotation=ago(hours=721))
@@ -171,7 +171,7 @@ async def test_a_due_rotation_waits_until_keystone_is_published(tenant: Tenant) 
 
 
 @pytest.mark.row("U16")
-async def test_credentials_that_cannot_be_listed_stop_only_a_due_rotation(tenant: Tenant, due: Order) -> None:
+async def test_failure_to_list_credentials_blocks_only_a_due_rotation(tenant: Tenant, due: Order) -> None:
     listing = "GET keystoneapplicationcredentials"
     with tenant.refusing(listing), tenant.untouched():
         await due.fails("ServiceAccountError", "listing KeystoneApplicationCredentials")
@@ -181,7 +181,7 @@ async def test_credentials_that_cannot_be_listed_stop_only_a_due_rotation(tenant
         assert await due.reconcile() == READY[USER]
 
 
-async def test_a_request_rotates_once_and_an_emptied_annotation_never(tenant: Tenant) -> None:
+async def test_rotation_request_rotates_once_and_an_emptied_annotation_does_not_rotate(tenant: Tenant) -> None:
     user = await given.user(tenant)
     await user["user"].patch({"metadata": {"annotations": {given.GENERATION: ""}}})
     assert (await user.converge())["passwordGeneration"] == 2

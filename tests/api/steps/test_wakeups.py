@@ -43,7 +43,7 @@ async def signals_of(tenant: Tenant, folder: Path) -> AsyncIterator[Mine]:
 
 
 @pytest.mark.row("R06")
-async def test_signals_alone_complete_orders_that_came_together(tenant: Tenant, tmp_path: Path) -> None:
+async def test_orders_created_together_become_ready_through_signals_alone(tenant: Tenant, tmp_path: Path) -> None:
     async with signals_of(tenant, tmp_path) as signals, asyncio.timeout(240):
         orders = [await tenant.order(kind) for kind in (CREDENTIAL, ROLE, PROJECT, USER)]
         while any(order.reasons != READY[order.ref.kind] for order in orders):
@@ -99,7 +99,9 @@ async def test_each_change_signals_exactly_the_orders_that_depend_on_it(tenant: 
 
 
 @pytest.mark.row("U29")
-async def test_a_target_cluster_is_served_by_its_current_lists(tenant: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_orders_on_a_target_cluster_follow_the_registrations_current_namespace_lists(
+    tenant: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("activities.clients.kube.clusters._RECHECK_SECONDS", 0)
     world, signals = tenant.world, Mine(tenant.world.order_ns)
     world.clusters._namespace = world.plane_ns  # the stack's own registration has no lists
@@ -132,7 +134,7 @@ async def test_a_target_cluster_is_served_by_its_current_lists(tenant: Tenant, m
 
 
 @pytest.mark.row("Q26", "CE20")
-async def test_children_plane_and_broker_signal_their_vhosts_and_catalog_entries(
+async def test_changes_of_children_plane_and_broker_signal_vhosts_and_catalog_entries(
     tenant: Tenant, tmp_path: Path
 ) -> None:
     world, admin = tenant.world, tenant.world.admin

@@ -105,7 +105,7 @@ async def troubled(rollout: Rollout, name: str) -> OrderRef:
     return ref
 
 
-async def test_switched_on_rotated_and_switched_off_under_running_orders(
+async def test_encryption_can_be_enabled_rotated_and_disabled_under_running_orders(
     rollout: Rollout, temporal_env: WorkflowEnvironment, keys: Path
 ) -> None:
     """Follows docs/how-to/encryption.md: all readers get a key before any writer uses it."""
@@ -164,7 +164,7 @@ async def test_switched_on_rotated_and_switched_off_under_running_orders(
     await rollout.leave(off)
 
 
-async def test_a_key_that_is_missing_holds_its_orders_and_destroys_none(rollout: Rollout, keys: Path) -> None:
+async def test_missing_key_stalls_its_orders_without_destroying_them(rollout: Rollout, keys: Path) -> None:
     world = rollout.world
     await world.plane()
     on = {"C5C3_PAYLOAD_KEYS_DIR": str(keys)}

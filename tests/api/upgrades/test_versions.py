@@ -17,7 +17,7 @@ pytestmark = pytest.mark.timeout(420)
 
 @pytest.mark.prove
 @pytest.mark.row("T06")
-async def test_a_version_gets_no_order_until_it_is_current_and_then_every_one(rollout: Rollout) -> None:
+async def test_worker_version_gets_no_order_until_it_is_current_and_then_gets_all(rollout: Rollout) -> None:
     world = rollout.world
     await world.plane()
     first = await rollout.worker("1")
@@ -64,7 +64,7 @@ async def test_a_version_gets_no_order_until_it_is_current_and_then_every_one(ro
 
 @pytest.mark.prove
 @pytest.mark.row("T06")
-async def test_ramping_serves_orders_with_both_and_a_killed_version_loses_none(rollout: Rollout) -> None:
+async def test_ramping_splits_orders_between_versions_and_killing_the_old_one_loses_none(rollout: Rollout) -> None:
     world = rollout.world
     await world.plane()
     first = await rollout.worker("1")
@@ -94,7 +94,7 @@ async def test_ramping_serves_orders_with_both_and_a_killed_version_loses_none(r
 
 @pytest.mark.prove
 @pytest.mark.row("T06")
-async def test_a_release_that_cannot_follow_fails_runs_which_come_back_clean_and_so_does_going_back(
+async def test_runs_failed_by_an_incompatible_release_or_its_rollback_are_replaced(
     rollout: Rollout,
 ) -> None:
     world = rollout.world
@@ -125,7 +125,7 @@ async def test_a_release_that_cannot_follow_fails_runs_which_come_back_clean_and
 
 
 @pytest.mark.row("T06")
-async def test_without_versions_two_releases_serve_side_by_side_and_then_the_later_alone(rollout: Rollout) -> None:
+async def test_two_unversioned_releases_serve_side_by_side_in_a_rolling_update(rollout: Rollout) -> None:
     """Like a rolling update. A run advanced by the later release may move to the earlier one and fail there."""
     world = rollout.world
     await world.plane()
@@ -147,7 +147,7 @@ async def test_without_versions_two_releases_serve_side_by_side_and_then_the_lat
 
 
 @pytest.mark.row("T06")
-async def test_orders_of_workers_without_a_version_move_to_one_that_has_one(rollout: Rollout) -> None:
+async def test_orders_move_from_unversioned_workers_to_a_versioned_worker(rollout: Rollout) -> None:
     world = rollout.world
     await world.plane()
     first = await rollout.worker()

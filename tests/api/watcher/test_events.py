@@ -44,7 +44,7 @@ def condition(status: str, type_: str = "Available", **more: object) -> Object:
 
 
 @pytest.mark.row("S21", "S22")
-async def test_each_source_wakes_exactly_its_orders_and_our_own_writes_nobody(
+async def test_each_source_signals_exactly_its_orders_and_our_own_writes_signal_none(
     api_stack: Stack, place: Place, tmp_path: Path
 ) -> None:
     signaller = Mine(place.namespace)
@@ -117,7 +117,7 @@ async def wakes_by_reference(place: Place, signaller: Mine, kind: Kind, spec: Ob
 
 
 @pytest.mark.row("S18")
-async def test_an_order_that_goes_without_our_finalizer_is_left_alone(
+async def test_deleted_order_without_our_finalizer_starts_no_workflow(
     api_stack: Stack, place: Place, tmp_path: Path
 ) -> None:
     signaller = Mine(place.namespace)
@@ -142,7 +142,7 @@ async def test_the_operators_rights_are_enough_to_start(api_stack: Stack, tmp_pa
     await cluster.close()
 
 
-async def test_what_may_not_be_listed_is_named_in_one_sentence(api_stack: Stack, tmp_path: Path) -> None:
+async def test_missing_list_permissions_are_named_in_one_startup_error(api_stack: Stack, tmp_path: Path) -> None:
     cluster = await stranger(api_stack, tmp_path)
     with pytest.raises(CannotStart) as error:
         await check_cluster(cluster, WatcherSettings(), REGISTRY)

@@ -36,7 +36,7 @@ def settings(stack: Stack, temporal: WorkflowEnvironment) -> dict[str, str]:
     }
 
 
-async def test_temporal_is_waited_for(program: Callable[..., Program], api_stack: Stack) -> None:
+async def test_watcher_waits_for_an_unreachable_temporal(program: Callable[..., Program], api_stack: Stack) -> None:
     config = str(kube.kubeconfig(api_stack, "management", "operator"))
     one = program(C5C3_KUBECONFIG=config, C5C3_TEMPORAL_ADDRESS="127.0.0.1:9")
     await one.says("waiting for Temporal")
@@ -45,7 +45,7 @@ async def test_temporal_is_waited_for(program: Callable[..., Program], api_stack
     assert await one.ended() == 0
 
 
-async def test_a_right_that_is_missing_or_a_kind_that_is_not_served_ends_it(
+async def test_watcher_exits_on_a_missing_permission_or_a_rejected_token(
     program: Callable[..., Program], api_stack: Stack, temporal_env: WorkflowEnvironment, tmp_path: Path
 ) -> None:
     path = "/api/v1/namespaces/c5c3-system/serviceaccounts/default/token"
@@ -65,7 +65,7 @@ async def test_a_right_that_is_missing_or_a_kind_that_is_not_served_ends_it(
     assert "does not know us (401)" in one.said()[-1]
 
 
-async def test_killed_it_misses_nothing_and_two_side_by_side_start_each_order_once(
+async def test_killed_watcher_misses_no_order_and_two_replicas_start_each_order_once(
     program: Callable[..., Program], api_stack: Stack, place: Place, temporal_env: WorkflowEnvironment
 ) -> None:
     client, given = temporal_env.client, settings(api_stack, temporal_env)
@@ -96,7 +96,7 @@ async def test_killed_it_misses_nothing_and_two_side_by_side_start_each_order_on
     assert await state(client, place.ref("one")) == "RUNNING"
 
 
-async def test_the_lease_is_given_back_at_the_end(
+async def test_lease_is_released_on_sigterm(
     program: Callable[..., Program], api_stack: Stack, place: Place, temporal_env: WorkflowEnvironment
 ) -> None:
     one = program(**settings(api_stack, temporal_env))

@@ -109,7 +109,7 @@ async def services(api_stack: Stack) -> AsyncIterator[Services]:
         yield services
 
 
-async def test_each_source_wakes_exactly_its_registrations(
+async def test_each_source_signals_exactly_its_keystoneservices(
     api_stack: Stack, services: Services, tmp_path: Path
 ) -> None:
     mine, beside, away = (
@@ -220,7 +220,7 @@ async def by_plane(services: Services, signaller: Mine, everyone: tuple[OrderRef
 
 
 @pytest.mark.row("A20")
-async def test_one_that_is_ready_hears_of_what_people_do_and_not_that_all_is_well(
+async def test_ready_keystoneservice_is_signalled_for_edits_and_deletions_but_not_for_good_news(
     api_stack: Stack, services: Services, tmp_path: Path
 ) -> None:
     mine, signaller = service("images", services.near), Mine(services.near)

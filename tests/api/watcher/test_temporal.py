@@ -112,7 +112,7 @@ async def test_orders_written_while_temporal_is_away_are_started_when_it_is_back
 
 
 @pytest.mark.row("T15")
-async def test_runs_whose_order_vanished_unheard_end_and_failed_runs_come_back(
+async def test_runs_of_vanished_orders_end_and_failed_runs_are_restarted(
     api_stack: Stack, place: Place, temporal_env: WorkflowEnvironment, tmp_path: Path
 ) -> None:
     client, queue = temporal_env.client, f"toys-{uuid.uuid4().hex[:8]}"

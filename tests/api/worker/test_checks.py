@@ -78,12 +78,12 @@ class Lease:
             await asyncio.wait([renewing])
 
 
-async def test_the_operators_own_rights_are_enough(api_stack: Stack) -> None:
+async def test_startup_checks_pass_with_the_operators_rights(api_stack: Stack) -> None:
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:
         await check_cluster(cluster, WorkerSettings(), REGISTRY)
 
 
-async def test_refuses_while_the_reference_operator_renews_its_lease(api_stack: Stack, lease: Lease) -> None:
+async def test_worker_refuses_to_start_while_cobaltcore_renews_its_lease(api_stack: Stack, lease: Lease) -> None:
     operator = kube.kubeconfig(api_stack, "management", "operator")
     async with lease.held():
         said = await refusal(operator)
@@ -95,7 +95,7 @@ async def test_refuses_while_the_reference_operator_renews_its_lease(api_stack: 
     assert "C5C3_SERVE_BESIDE_REFERENCE=true" in said
 
 
-async def test_the_reference_operator_is_looked_for_where_it_is_and_not_where_we_are(
+async def test_cobaltcores_lease_is_searched_in_its_configured_namespace_and_not_in_ours(
     api_stack: Stack, lease: Lease
 ) -> None:
     operator = kube.kubeconfig(api_stack, "management", "operator")
@@ -106,21 +106,23 @@ async def test_the_reference_operator_is_looked_for_where_it_is_and_not_where_we
     assert f"renews the Lease {NAMESPACE}/{REFERENCE_LEASE}" in said
 
 
-async def test_a_lease_that_nobody_renews_is_a_dead_operators(api_stack: Stack, lease: Lease) -> None:
+async def test_cobaltcore_lease_that_is_not_renewed_does_not_block_the_start(api_stack: Stack, lease: Lease) -> None:
     """The Lease is watched for renewals. Its timestamp is not compared with a clock."""
     await lease.renew()
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:
         await check_cluster(cluster, WorkerSettings(), REGISTRY)
 
 
-async def test_a_released_lease_is_nobodys(api_stack: Stack, lease: Lease, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_released_cobaltcore_lease_does_not_block_the_start(
+    api_stack: Stack, lease: Lease, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(checks, "_RENEWED_WITHIN", 600.0)
     await lease.renew(holder="")
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:
         await asyncio.wait_for(check_cluster(cluster, WorkerSettings(), REGISTRY), 120)
 
 
-async def test_kinds_that_are_not_served(api_stack: Stack) -> None:
+async def test_missing_crds_are_named_with_a_remedy(api_stack: Stack) -> None:
     """The target cluster serves the order kinds that live there and nothing of the plane's."""
     said = await refusal(kube.kubeconfig(api_stack, "target"))
     assert said.startswith(
@@ -130,13 +132,13 @@ async def test_kinds_that_are_not_served(api_stack: Stack) -> None:
     assert "install the CustomResourceDefinitions" in said
 
 
-async def test_no_permission(api_stack: Stack, tmp_path: Path) -> None:
+async def test_missing_permission_is_named_with_a_remedy(api_stack: Stack, tmp_path: Path) -> None:
     pki.client_kubeconfig(api_stack, "management", "nobody", tmp_path / "nobody")
     said = await refusal(tmp_path / "nobody")
     assert said.startswith("no permission to read leases.coordination.k8s.io: bind the roles of deploy/rbac")
 
 
-async def test_a_login_that_is_not_known(api_stack: Stack, tmp_path: Path) -> None:
+async def test_rejected_login_names_the_kubeconfig(api_stack: Stack, tmp_path: Path) -> None:
     config = kube.kubeconfig(api_stack, "management", "operator").read_text()
     token = (api_stack.folder / "kube" / "operator.token").read_text()
     broken = tmp_path / "broken"
@@ -145,7 +147,7 @@ async def test_a_login_that_is_not_known(api_stack: Stack, tmp_path: Path) -> No
     assert said == f"the management cluster rejects the login (401): check the kubeconfig {broken}"
 
 
-async def test_a_cluster_that_does_not_answer(api_stack: Stack, tmp_path: Path) -> None:
+async def test_unreachable_cluster_names_the_kubeconfig(api_stack: Stack, tmp_path: Path) -> None:
     config = kube.kubeconfig(api_stack, "management", "operator").read_text()
     absent = tmp_path / "absent"
     absent.write_text(config.replace(str(api_stack.ports["management"]), "9"))

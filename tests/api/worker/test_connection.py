@@ -16,7 +16,7 @@ from tests.support.worker.program import Program, free_port
 __all__ = ["ca", "client", "front", "other"]  # fixtures
 
 
-async def test_a_worker_and_a_watcher_follow_what_is_rotated_on_disk(
+async def test_worker_and_watcher_pick_up_temporal_credentials_rotated_on_disk(
     api_stack: Stack, front: Front, ca: Pair, other: Pair, client: Pair, tmp_path: Path
 ) -> None:
     """First the API key, then the client certificate and its CA. The proxy stops accepting the old ones."""

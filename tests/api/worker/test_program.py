@@ -47,7 +47,7 @@ async def order(env: WorkflowEnvironment, program: Program) -> Any:
 
 
 @pytest.mark.row("O05")
-async def test_ready_when_it_polls_and_a_step_finishes_after_sigterm(
+async def test_worker_becomes_ready_and_finishes_a_running_step_after_sigterm(
     program: Program, temporal_env: WorkflowEnvironment
 ) -> None:
     await program.start("tests.support.worker.slow_worker", TOY_SECONDS="3")
@@ -66,7 +66,7 @@ async def test_ready_when_it_polls_and_a_step_finishes_after_sigterm(
         pytest.fail("the step's result did not reach Temporal")
 
 
-async def test_a_step_that_does_not_end_holds_nobody_for_ever(
+async def test_worker_exits_after_the_grace_period_if_a_step_does_not_end(
     program: Program, temporal_env: WorkflowEnvironment
 ) -> None:
     await program.start("tests.support.worker.slow_worker", TOY_STUBBORN="1", C5C3_GRACEFUL_SHUTDOWN_SECONDS="26")
@@ -77,7 +77,7 @@ async def test_a_step_that_does_not_end_holds_nobody_for_ever(
     assert program.messages()[-1] == "steps did not end within 2 s: leaving without them, Temporal starts them again"
 
 
-async def test_the_real_one_waits_for_temporal_and_says_what_it_does(program: Program) -> None:
+async def test_worker_waits_for_temporal_and_reports_the_wait(program: Program) -> None:
     port = free_port()
     await program.start(C5C3_TEMPORAL_ADDRESS=f"127.0.0.1:{port}")
     await program.says(503, f"waiting for Temporal at 127.0.0.1:{port}")
@@ -87,7 +87,7 @@ async def test_the_real_one_waits_for_temporal_and_says_what_it_does(program: Pr
     assert program.messages()[-1] == "stop requested during startup"
 
 
-async def test_the_real_one_becomes_ready_and_stops_when_idle(program: Program) -> None:
+async def test_idle_worker_becomes_ready_and_stops_on_sigterm(program: Program) -> None:
     await program.start()
     await program.says(200, "ready")
     program.signal(signal.SIGTERM)
@@ -105,7 +105,9 @@ REFUSALS = [
 
 
 @pytest.mark.parametrize(("settings", "sentence"), REFUSALS)
-async def test_refuses_to_start_with_one_sentence(program: Program, settings: dict[str, str], sentence: str) -> None:
+async def test_worker_refuses_bad_settings_with_one_log_line(
+    program: Program, settings: dict[str, str], sentence: str
+) -> None:
     await program.start(**settings)
     assert await program.ended(60) == 1
     (line,) = [line for line in program.log().splitlines() if '"INFO"' not in line]

@@ -117,7 +117,7 @@ def test_every_right_is_used(asked: dict[str, list[Request]], cluster: str) -> N
 
 @pytest.mark.row("O02")
 @pytest.mark.parametrize("cluster", CLUSTERS)
-def test_nothing_is_done_that_the_chart_does_not_grant(asked: dict[str, list[Request]], cluster: str) -> None:
+def test_programs_use_no_right_that_the_chart_does_not_grant(asked: dict[str, list[Request]], cluster: str) -> None:
     """A right that some other binding of the stack gave would be missing in production."""
     done = [each for each in asked[cluster] if each.code not in REFUSED]
     assert done, "the programs asked nothing: do they run under another name?"
@@ -213,7 +213,7 @@ def test_every_capability_in_openbao_is_used(answers: list[Asked], name: str) ->
 
 
 @pytest.mark.row("O02")
-def test_openbao_refused_nothing_that_the_operators_policy_is_about(answers: list[Asked]) -> None:
+def test_openbao_refused_no_request_on_a_path_of_the_operators_policy(answers: list[Asked]) -> None:
     """Tests deliberately request other paths as the operator. External Secrets has its own credentials policy."""
     paths = policy("c5c3-operator")
     ours = [one for one in answers if not re.fullmatch(r"database/mariadb/creds/order\..*-database", one.path)]

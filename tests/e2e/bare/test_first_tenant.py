@@ -185,7 +185,7 @@ def _alive(processes):
     return [each for each in left if each.status() != psutil.STATUS_ZOMBIE]
 
 
-async def test_run_serves_the_page_and_a_second_run_finishes_its_work_after_a_kill(person, tmp_path):
+async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_kill(person, tmp_path):
     stage, audit = person.stage, Audit(person.stage.stack)
     mark = audit.mark()
     await kube.grant(stage.stack, "management", "second")

@@ -61,7 +61,7 @@ async def test_the_auditor_finds_planted_faults(real_stack):
     await keystone.delete("users", again["id"])
 
 
-async def test_the_administrator_finds_a_disabled_user_that_is_enabled_again(real_stack):
+async def test_chaos_administrator_detects_a_disabled_user_that_was_reenabled(real_stack):
     run = Run(real_stack, seed=1)
     administrator, tenant = run.administrator, run.bundles[0]
     await run.people.place(tenant)

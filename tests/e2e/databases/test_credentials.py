@@ -20,7 +20,7 @@ from tests.support.stack.stage import Stage, unique, until
 pytestmark = pytest.mark.timeout(900)
 
 
-async def test_a_revoked_or_dropped_user_is_replaced(real_stack: Stage) -> None:
+async def test_revoked_or_dropped_database_user_is_replaced(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("revoked")).place()
         for dropped in (False, True):
@@ -55,7 +55,7 @@ async def test_refresh_delivers_a_new_credential(real_stack: Stage) -> None:
 
 
 @pytest.mark.row("M18")
-async def test_a_forced_refresh_delivers_the_new_user_and_says_so_once(real_stack: Stage, ground: Estate) -> None:
+async def test_forced_refresh_delivers_the_new_user_and_logs_it_once(real_stack: Stage, ground: Estate) -> None:
     order = await ground.database(unique("fresh")).place()
     refreshed = (await order.settles())["status"]["credentialsRefreshedAt"]
     first, users = await order.delivered(), await order.users()
@@ -82,7 +82,9 @@ async def test_a_forced_refresh_delivers_the_new_user_and_says_so_once(real_stac
 
 
 @pytest.mark.row("M22")
-async def test_an_edited_or_deleted_secret_comes_back_and_a_strangers_stays(real_stack: Stage, ground: Estate) -> None:
+async def test_edited_or_deleted_secret_is_restored_and_a_foreign_secret_is_left_alone(
+    real_stack: Stage, ground: Estate
+) -> None:
     order = await ground.database(unique("mended")).place()
     await order.settles()
     right = await order.delivered()

@@ -81,7 +81,7 @@ async def test_roles_and_leases_are_read_written_revoked_and_deleted(teller: Tel
 
 
 @pytest.mark.row("B01")
-async def test_revocation_is_over_when_it_is_answered(teller: Teller) -> None:
+async def test_revocation_has_dropped_all_users_when_the_call_returns(teller: Teller) -> None:
     """The role can then be deleted immediately without leaking a user."""
     ground, name = teller.ground, teller.name("revoked")
     order = ground.database(unique("lent"))
@@ -96,7 +96,7 @@ async def test_revocation_is_over_when_it_is_answered(teller: Teller) -> None:
 
 
 @pytest.mark.row("B04")
-async def test_the_operators_policy_lets_it_do_this_and_no_more(teller: Teller) -> None:
+async def test_operators_policy_allows_managing_order_roles_and_forbids_other_paths(teller: Teller) -> None:
     ground = teller.ground
     name = teller.name("held")
     async with teller.session() as session:
@@ -149,7 +149,7 @@ async def test_another_namespaces_identity_cannot_read_an_orders_credentials(tel
         await real_stack.delete("management", "namespaces", None, neighbour)
 
 
-async def test_a_path_that_nobody_serves_is_no_absence(teller: Teller) -> None:
+async def test_unmounted_path_is_an_error_and_never_counts_as_an_absent_role(teller: Teller) -> None:
     async with teller.session() as session:
         session._connection._adapter.token = openbao.connection(teller.ground.stage.stack).token
         with pytest.raises(OpenBaoError, match="no handler for route"):
@@ -157,7 +157,7 @@ async def test_a_path_that_nobody_serves_is_no_absence(teller: Teller) -> None:
         session._connection._adapter.token = ""  # do not revoke the root token
 
 
-async def test_the_wrong_mount_is_an_error_that_says_so(teller: Teller) -> None:
+async def test_wrong_auth_mount_raises_an_error_that_names_the_login_path(teller: Teller) -> None:
     with pytest.raises(OpenBaoError) as caught:
         async with teller.session(mount="kubernetes/control-plane"):
             pass

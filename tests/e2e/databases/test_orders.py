@@ -27,7 +27,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 
 @pytest.mark.row("M11")
-async def test_a_role_that_differs_is_repaired_once(real_stack: Stage, ground: Estate) -> None:
+async def test_drifted_openbao_role_is_repaired_once(real_stack: Stage, ground: Estate) -> None:
     order = await ground.database(unique("repaired")).place()
     await order.is_ready()
     right = await ground.role(order.role)
@@ -46,7 +46,7 @@ async def test_a_role_that_differs_is_repaired_once(real_stack: Stage, ground: E
 
 
 @pytest.mark.row("M12")
-async def test_an_underscore_is_no_wildcard(ground: Estate) -> None:
+async def test_underscore_in_a_schema_name_is_not_a_wildcard_in_the_grant(ground: Estate) -> None:
     one, two = ground.database(unique("one"), schema="tenant_a"), ground.database(unique("two"), schema="tenantxa")
     for each in (one, two):
         each.policy = "Delete"
@@ -60,7 +60,7 @@ async def test_an_underscore_is_no_wildcard(ground: Estate) -> None:
 
 
 @pytest.mark.row("M10", "M11", "M22")
-async def test_whatever_is_deleted_or_edited_by_hand_comes_back(real_stack: Stage) -> None:
+async def test_children_deleted_or_edited_by_hand_are_restored(real_stack: Stage) -> None:
     """Watched objects return at once. Shared objects and the role return in the next reconciliation."""
     async with estate(real_stack) as ground:
         order = await ground.database(unique("restored")).place()
@@ -126,7 +126,7 @@ async def test_of_two_orders_for_one_schema_exactly_one_gets_it(ground: Estate) 
 
 
 @pytest.mark.row("M03")
-async def test_a_withdrawn_assignment_freezes_and_deletion_goes_on_all_the_same(real_stack: Stage) -> None:
+async def test_withdrawn_assignment_freezes_the_order_but_deletion_still_works(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("frozen")).place()
         before = (await order.settles())["status"]
@@ -152,7 +152,7 @@ async def test_a_withdrawn_assignment_freezes_and_deletion_goes_on_all_the_same(
 
 
 @pytest.mark.row("M17", "M30")
-async def test_a_connection_that_was_not_opened_for_orders_says_so_and_heals_by_the_bootstrap(
+async def test_connection_that_does_not_allow_orders_is_reported_and_onboarding_fixes_it(
     real_stack: Stage,
 ) -> None:
     async with estate(real_stack) as ground:

@@ -28,7 +28,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 
 @pytest.mark.row("M15", "M24")
-async def test_delete_drops_the_schema_and_a_policy_edit_in_the_same_second_counts(
+async def test_deletion_follows_the_policy_even_if_it_was_edited_in_the_same_second(
     real_stack: Stage, ground: Estate
 ) -> None:
     dropped, late, spared = (
@@ -62,7 +62,7 @@ async def test_delete_drops_the_schema_and_a_policy_edit_in_the_same_second_coun
 
 
 @pytest.mark.row("M26")
-async def test_without_the_client_certificate_the_role_is_left_to_its_ttls(real_stack: Stage) -> None:
+async def test_without_the_client_certificate_teardown_leaves_the_role_and_logs_it(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("bare")).place()
         await order.settles()
@@ -86,7 +86,9 @@ async def test_without_the_client_certificate_the_role_is_left_to_its_ttls(real_
 
 @pytest.mark.row("M26")
 @pytest.mark.parametrize("cluster", ["management", "target"])
-async def test_with_the_plane_gone_all_deletes_are_issued_and_the_order_goes(real_stack: Stage, cluster: str) -> None:
+async def test_without_the_plane_teardown_removes_everything_and_releases_the_order(
+    real_stack: Stage, cluster: str
+) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("orphan"), cluster=cluster, policy="Delete").place()
         await order.is_ready()
@@ -101,7 +103,7 @@ async def test_with_the_plane_gone_all_deletes_are_issued_and_the_order_goes(rea
 
 
 @pytest.mark.row("M23")
-async def test_what_somebody_else_owns_survives(real_stack: Stage, ground: Estate) -> None:
+async def test_foreign_database_with_our_labels_survives_the_teardown(real_stack: Stage, ground: Estate) -> None:
     """A Database with our labels and another name, and a generator without them: neither is the order's."""
     order = await ground.database(unique("careful")).place()
     await order.is_ready()

@@ -71,7 +71,7 @@ async def server(estate):
         await asyncio.to_thread(estate.bao.delete, f"database/mariadb/config/keystone-{NAMESPACE}")
 
 
-async def test_a_database_is_ordered_once_its_plane_is_onboarded(real_stack):
+async def test_database_order_becomes_ready_once_its_plane_is_onboarded(real_stack):
     async with plane(real_stack, DATABASE) as estate:
         await reads(estate, "MariaDBNotFound", "False")
         async with server(estate):

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.timeout(900)
 
 @pytest.mark.row("CE01", "CE07", "CE08", "CE13")
 @pytest.mark.parametrize("cluster", ["management", "target"])
-async def test_an_entry_is_found_changed_and_removed(entries, cluster):
+async def test_entry_appears_in_the_catalog_can_be_changed_and_is_removed(entries, cluster):
     entry = await entries(cluster=cluster).place()
     await entry.ready_with(serviceName=entry.name, endpoints=None)
     (service,) = await entry.rows()

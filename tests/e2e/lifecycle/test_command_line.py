@@ -9,7 +9,7 @@ from tests.support.stack.scene import Scene, place_of
 pytestmark = pytest.mark.timeout(900)
 
 
-async def test_a_list_has_a_line_for_each_order_wherever_it_is(scene: Scene) -> None:
+async def test_list_has_a_line_for_each_order_on_every_cluster(scene: Scene) -> None:
     said = await scene.run("list")
     assert said.code == 0, said.err
     assert said.line(place_of(scene.ready)).split()[:4] == [
@@ -37,7 +37,7 @@ async def test_a_list_has_a_line_for_each_order_wherever_it_is(scene: Scene) -> 
     assert (await scene.refused.reads("ProjectCollision"))["message"] in " ".join(fitted.out.split())
 
 
-async def test_an_order_is_explained_down_to_its_children_and_passes(scene: Scene) -> None:
+async def test_explain_shows_an_orders_children_and_reconciliations(scene: Scene) -> None:
     said = await scene.run("explain", "keystoneproject", place_of(scene.ready), page="explain-ready")
     assert said.code == 0, said.err
     assert "AllReady" in said.out

@@ -30,7 +30,7 @@ pytestmark = pytest.mark.timeout(900)
 
 
 @pytest.mark.row("M01", "M10", "M11", "M14", "M17")
-async def test_an_order_gets_its_schema_and_a_credential_for_it_alone(real_stack: Stage) -> None:
+async def test_order_gets_a_schema_and_a_credential_limited_to_that_schema(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order, other = ground.database(unique("reports")), ground.database(unique("reports"), namespace="team-b")
         witness = Witness(real_stack)
@@ -144,7 +144,7 @@ async def test_an_order_on_a_target_cluster_is_delivered_there(real_stack: Stage
 
 
 @pytest.mark.row("M09", "M15")
-async def test_a_schema_that_somebody_else_has_is_refused_without_a_name(real_stack: Stage, ground: Estate) -> None:
+async def test_taken_or_reserved_schema_is_refused_without_naming_its_owner(real_stack: Stage, ground: Estate) -> None:
     first = await ground.database(unique("first"), schema=unique("s").replace("-", "_")).place()
     await first.is_ready()
     second = await ground.database(unique("second"), namespace="team-b", schema=first.schema).place()
@@ -172,7 +172,7 @@ async def test_a_schema_that_somebody_else_has_is_refused_without_a_name(real_st
 
 
 @pytest.mark.row("M23", "M24", "B01")
-async def test_leases_and_role_go_before_the_children_and_retain_keeps_the_schema(
+async def test_teardown_revokes_leases_before_deleting_children_and_retain_keeps_the_schema(
     real_stack: Stage, ground: Estate
 ) -> None:
     order = await ground.database(unique("kept")).place()

@@ -13,10 +13,13 @@ from tests.e2e.lifecycle import (
 from tests.support.stack.kinds import kinds_and_clusters
 
 LIFE_CYCLES = {
-    ("KeystoneProject", "management"): test_projects.test_an_order_becomes_a_project_and_goes_without_a_trace,
-    ("KeystoneProject", "target"): test_projects.test_an_order_on_the_target_cluster_is_provisioned_at_home,
-    ("KeystoneService", "management"): test_services.test_a_registration_logs_in_and_goes_without_a_trace,
-    ("MariaDBDatabase", "management"): test_databases.test_an_order_gets_its_schema_and_a_credential_for_it_alone,
+    ("KeystoneProject", "management"): test_projects.test_order_creates_a_project_and_its_deletion_leaves_nothing,
+    (
+        "KeystoneProject",
+        "target",
+    ): test_projects.test_order_on_a_target_cluster_has_its_children_on_the_management_cluster,
+    ("KeystoneService", "management"): test_services.test_keystoneservice_can_log_in_and_its_deletion_leaves_nothing,
+    ("MariaDBDatabase", "management"): test_databases.test_order_gets_a_schema_and_a_credential_limited_to_that_schema,
     ("MariaDBDatabase", "target"): test_databases.test_an_order_on_a_target_cluster_is_delivered_there,
     ("CredentialRotation", "management"): (
         test_catalog_entries.test_a_requested_rotation_is_ready_once_the_next_credential_is_delivered
@@ -24,8 +27,11 @@ LIFE_CYCLES = {
     **{
         (kind, cluster): test
         for kind, test in (
-            ("RabbitMQVhost", test_vhosts.test_a_vhost_is_used_on_either_cluster_and_goes_without_a_trace),
-            ("KeystoneCatalogEntry", test_catalog_entries.test_an_entry_is_found_changed_and_removed),
+            ("RabbitMQVhost", test_vhosts.test_vhost_works_from_either_cluster_and_its_deletion_leaves_nothing),
+            (
+                "KeystoneCatalogEntry",
+                test_catalog_entries.test_entry_appears_in_the_catalog_can_be_changed_and_is_removed,
+            ),
         )
         for cluster in ("management", "target")
     },
@@ -37,5 +43,5 @@ LIFE_CYCLES = {
 }
 
 
-def test_every_kind_of_the_registry_has_a_life_cycle():
+def test_every_kind_has_a_life_cycle_test_on_each_of_its_clusters():
     assert set(LIFE_CYCLES) == kinds_and_clusters()

@@ -17,7 +17,7 @@ Place = Callable[..., Order]
 
 
 @pytest.mark.row("P01")
-async def test_an_order_becomes_a_project_and_goes_without_a_trace(place: Place) -> None:
+async def test_order_creates_a_project_and_its_deletion_leaves_nothing(place: Place) -> None:
     order = await place().place()
     live = await order.is_ready()
 
@@ -50,7 +50,7 @@ async def test_an_order_becomes_a_project_and_goes_without_a_trace(place: Place)
     await order.left_nothing()
 
 
-async def test_the_probe_was_asked_before_the_managed_project_was_made(real_stack: Stage, place: Place) -> None:
+async def test_probe_is_created_before_the_project_and_deleted_after_it(real_stack: Stage, place: Place) -> None:
     """By the API server's own audit log: the probe first, and deleted as soon as the managed Project is applied."""
     order = await place().place()
     await order.is_ready()
@@ -62,7 +62,9 @@ async def test_the_probe_was_asked_before_the_managed_project_was_made(real_stac
     assert writes == [("create", order.probe), ("patch", order.child), ("delete", order.probe)]
 
 
-async def test_an_order_on_the_target_cluster_is_provisioned_at_home(real_stack: Stage, place: Place) -> None:
+async def test_order_on_a_target_cluster_has_its_children_on_the_management_cluster(
+    real_stack: Stage, place: Place
+) -> None:
     order = await place("edge", cluster="target").place()
     live = await order.is_ready()
 

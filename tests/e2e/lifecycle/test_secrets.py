@@ -31,7 +31,7 @@ async def unreadable_registration(real_stack):
 
 
 @pytest.mark.row("T07")
-async def test_no_secret_of_any_kind_is_in_anything_that_people_read(real_stack, unreadable_registration):
+async def test_no_secret_value_appears_in_any_output_that_people_read(real_stack, unreadable_registration):
     async with orders_of_every_kind(real_stack) as orders:
 
         async def untraced():

@@ -38,7 +38,7 @@ DELETED_BEFORE = (
 
 @pytest.mark.row("A01", "A18", "C03", "S02", "S15")
 @pytest.mark.parametrize("namespace", ["openstack", "team-a"], ids=["own-namespace", "foreign-namespace"])
-async def test_a_registration_logs_in_and_goes_without_a_trace(
+async def test_keystoneservice_can_log_in_and_its_deletion_leaves_nothing(
     real_stack: Stage, register: Register, namespace: str
 ) -> None:
     service, audit = whole(register, "service", namespace=namespace), Audit(real_stack.stack)
@@ -197,7 +197,7 @@ def _went_in_order(service: Service, asked: Iterable[Request], korcs: Iterable[R
 
 
 @pytest.mark.row("C06", "A01")
-async def test_each_block_serves_alone(register: Register) -> None:
+async def test_catalog_and_account_each_work_without_the_other_block(register: Register) -> None:
     """A row without endpoints; an account without a catalog entry and without roles."""
     bare = register("bare", catalog=catalog())
     alone = register("alone", account=lambda name: account(f"{name}-project"))
@@ -214,7 +214,7 @@ async def test_each_block_serves_alone(register: Register) -> None:
 
 
 @pytest.mark.row("A10")
-async def test_a_user_is_taken_over_by_consent_alone_and_its_old_password_is_refused(
+async def test_existing_user_is_taken_over_only_with_adopt_and_its_old_password_stops_working(
     real_stack: Stage, register: Register
 ) -> None:
     """K-ORC only records the first password of a user that it took over: a second one, at once, is what is delivered.
@@ -268,7 +268,7 @@ async def test_a_user_is_taken_over_by_consent_alone_and_its_old_password_is_ref
 
 
 @pytest.mark.row("A12", "A19", "T02")
-async def test_a_rotation_by_the_command_line_delivers_a_password_that_alone_logs_in(
+async def test_rotation_from_the_command_line_delivers_a_new_password_and_ends_the_old_one(
     real_stack: Stage, register: Register
 ) -> None:
     service, audit = with_account(register, "rotated"), Audit(real_stack.stack)

@@ -56,7 +56,7 @@ async def test_a_tenant_logs_in_rotates_and_leaves_nothing(tenants: Tenants, clu
 
 
 @pytest.mark.row("R28")
-async def test_a_member_of_a_group_gets_into_the_project_until_the_order_is_deleted(tenants: Tenants) -> None:
+async def test_group_member_has_project_access_until_the_order_is_deleted(tenants: Tenants) -> None:
     tenant = tenants(cluster="target")
     people, keystone = tenant.for_group(), tenant.stage.keystone
     (group,) = await keystone.groups(GROUP, "default")

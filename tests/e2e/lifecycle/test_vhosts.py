@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.timeout(900), needs_broker]
 
 
 @pytest.mark.row("Q01", "Q19", "Q21", "Q04")
-async def test_a_vhost_is_used_on_either_cluster_and_goes_without_a_trace(bus):
+async def test_vhost_works_from_either_cluster_and_its_deletion_leaves_nothing(bus):
     near, far = await asyncio.gather(bus.ready("jobs"), bus.ready("jobs", "target"))
     port = bus.stage.stack.ports["rabbitmq"]
     for order, other in ((near, far), (far, near)):

@@ -57,7 +57,7 @@ async def reported(order):
 
 
 @pytest.mark.parametrize("until_ready", [False, pytest.param(True, marks=pytest.mark.prove)])
-async def test_after_one_resync_exactly_the_changed_orders_are_false(
+async def test_audit_resync_makes_exactly_the_drifted_orders_not_ready(
     real_stack, tenants, register, shell, tmp_path, until_ready
 ):
     """An order asks Keystone at most once a minute, so only the long variant waits until all are Ready again."""
@@ -113,7 +113,7 @@ async def test_after_one_resync_exactly_the_changed_orders_are_false(
 
 
 @pytest.mark.prove
-async def test_cut_lists_are_read_whole_or_reported(real_stack, shell):
+async def test_audit_reads_truncated_keystone_lists_completely_or_reports_them(real_stack, shell):
     keystone = real_stack.keystone
     services = [await keystone.create("services", name=unique("cut"), type=unique("cut")) for _ in range(7)]
     lost = [

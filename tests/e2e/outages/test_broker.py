@@ -37,7 +37,7 @@ async def restart(bus):
 
 
 @pytest.mark.row("Q09")
-async def test_oslo_messaging_loses_no_call_to_two_rotations_and_a_restart(bus, tmp_path):
+async def test_oslo_messaging_loses_no_call_during_two_rotations_and_a_restart(bus, tmp_path):
     order = await bus.ready(rotation={"gracePeriod": "3s"})
     kept = [f"{order.vhost}-v1"]
     async with oslo(bus, "server", tmp_path) as server, oslo(bus, "client", tmp_path) as client:
@@ -69,7 +69,7 @@ async def test_oslo_messaging_loses_no_call_to_two_rotations_and_a_restart(bus, 
 
 
 @pytest.mark.row("Q30")
-async def test_a_broker_that_comes_back_empty_is_filled_again(bus):
+async def test_vhost_and_users_are_recreated_on_a_broker_that_lost_its_data(bus):
     order = await bus.ready()
     first = await order.url()
     await order.handle.execute_update("rotate")
@@ -85,7 +85,7 @@ async def test_a_broker_that_comes_back_empty_is_filled_again(bus):
 
 
 @pytest.mark.row("Q30", "Q25")
-async def test_without_the_operator_a_working_order_stays_ready_and_a_refused_one_does_not(bus):
+async def test_without_the_topology_operator_an_order_is_ready_only_while_its_login_works(bus):
     order = await bus.ready()
     async with bus.stage.without("topology-operator"):
         assert (await order.resync())["ready"]
@@ -98,7 +98,7 @@ async def test_without_the_operator_a_working_order_stays_ready_and_a_refused_on
 
 
 @pytest.mark.row("Q10", "Q22")
-async def test_nothing_is_delivered_before_its_backup_and_the_delivered_user_outlasts_its_grace(bus):
+async def test_new_user_is_delivered_only_after_its_backup_and_the_old_one_stays_until_then(bus):
     order = await bus.ready(rotation={"gracePeriod": "0s"})
     first, bao = await order.url(), openbao.connection(bus.stage.stack)
     client = bao.client()

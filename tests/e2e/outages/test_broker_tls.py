@@ -122,7 +122,7 @@ async def transport(order):
     return values["port"], values["transport_url"].partition("?")[2], values.get("ca.crt")
 
 
-async def test_with_both_listeners_the_published_port_decides(secured):
+async def test_with_plain_and_tls_listeners_the_published_port_decides_the_transport(secured):
     bus = secured.bus
     await secured.start()
     near, far = await asyncio.gather(bus.ready(), bus.ready(cluster="target"))
@@ -149,7 +149,7 @@ async def test_with_both_listeners_the_published_port_decides(secured):
     await near.is_ready()
 
 
-async def test_with_tls_only_a_renewed_ca_reaches_the_secrets(secured):
+async def test_renewed_ca_of_a_tls_only_broker_is_delivered_to_the_secrets(secured):
     bus = secured.bus
     await secured.start(plain=False)
     orders = await asyncio.gather(bus.ready(), bus.ready(cluster="target"))
@@ -168,7 +168,7 @@ async def test_with_tls_only_a_renewed_ca_reaches_the_secrets(secured):
         assert await secured.serves_a_call(order)
 
 
-async def test_a_demand_for_client_certificates_is_named_and_the_plain_port_still_serves(secured):
+async def test_required_client_certificates_are_reported_and_the_plain_port_still_works(secured):
     bus = secured.bus
     await secured.start(demands_certificates=True)
     near = await bus.ready()
@@ -182,7 +182,7 @@ async def test_a_demand_for_client_certificates_is_named_and_the_plain_port_stil
     assert await far.receive() == ""
 
 
-async def test_the_default_user_may_be_in_an_external_secret_but_not_in_vault(bus):
+async def test_default_user_of_the_broker_may_come_from_an_external_secret_but_not_from_vault(bus):
     here, namespace = bus.stage.stack, bus.ground.namespace
     default = await bus.ground.get("secrets", "rabbitmq-default-user")
     await kube.apply(here, "management", [{**secret(namespace, "external"), "data": default["data"]}])

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.timeout(900)
 
 
 @pytest.mark.row("CE07")
-async def test_a_url_that_keystone_refuses_is_not_ready(real_stack, entries, tmp_path):
+async def test_entry_is_not_ready_while_keystone_refuses_its_url(real_stack, entries, tmp_path):
     """Admission refuses every URL that Keystone's own checks would, so a policy refuses this one."""
     entry = await entries("public").place()
     await entry.is_ready()
@@ -26,7 +26,7 @@ async def test_a_url_that_keystone_refuses_is_not_ready(real_stack, entries, tmp
 
 
 @pytest.mark.row("CE12", "CE14")
-async def test_an_outage_heals_and_an_order_that_is_deleted_in_it_leaves_a_stranger_alone(real_stack, entries):
+async def test_entries_recover_from_an_outage_and_a_deletion_during_it_spares_a_foreign_service(real_stack, entries):
     """K-ORC has a token when Keystone stops, so it takes a failed list for an empty one. Nothing is created."""
     heals, leaves, new_endpoint = (entries("public") for _ in range(3))
     await (await new_endpoint.place()).is_ready()

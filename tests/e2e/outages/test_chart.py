@@ -49,7 +49,7 @@ async def test_orders_of_every_kind_become_ready_under_the_charts_alone(product:
         assert [request for request in asked if request.code in (401, 403)] == []
 
 
-async def test_a_refused_uninstall_is_taken_back_to_the_revision_that_was_refused(
+async def test_rollback_after_a_refused_uninstall_restores_the_same_values_and_deployments(
     product: Installed, place: Place
 ) -> None:
     """This includes the first revision, which has no predecessor. Image and values are unchanged."""
@@ -142,7 +142,7 @@ def before(product: Installed, *, columns: int) -> Path:
     return chart
 
 
-async def test_a_cluster_that_does_not_answer_counts_as_one_with_orders(product: Installed) -> None:
+async def test_uninstall_guard_assumes_that_an_unreachable_cluster_has_orders(product: Installed) -> None:
     nowhere = kube.token_kubeconfig("https://127.0.0.1:1", b"", "nobody", "none")
     secret = {
         "apiVersion": "v1",

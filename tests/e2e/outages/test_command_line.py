@@ -189,7 +189,7 @@ async def held(real_stack: Stage) -> AsyncIterator[Order]:
     await order.gone(120)
 
 
-async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(
+async def test_doctor_finds_each_of_many_simultaneous_faults_with_a_remedy(
     real_stack: Stage, held: Order, closed: str
 ) -> None:
     here = real_stack.stack
@@ -274,7 +274,7 @@ def bound_login(name: str, *namespaces: str) -> list[Object]:
     ]  # fmt: skip
 
 
-async def test_a_registration_bound_in_one_namespace_is_looked_at_there_alone(real_stack: Stage) -> None:
+async def test_doctor_checks_a_namespaced_cluster_registration_only_in_its_namespaces(real_stack: Stage) -> None:
     here, edge = real_stack.stack, unique("edge")
     inside = real_stack.order(unique("inside"), cluster="target")
     outside = real_stack.order(unique("outside"), cluster="target", namespace="team-b")
@@ -332,7 +332,7 @@ async def old_enough(order: Order) -> None:
     await asyncio.sleep(max(0.0, 21 - (datetime.now(UTC) - made).total_seconds()))
 
 
-async def test_without_a_worker_nobody_is_kept_waiting(real_stack: Stage, place) -> None:
+async def test_without_a_worker_resync_times_out_and_explain_still_works(real_stack: Stage, place) -> None:
     order = await place().place()
     await order.is_ready()
     async with real_stack.without("worker"):

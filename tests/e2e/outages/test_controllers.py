@@ -33,7 +33,7 @@ CONTROLLERS = ("korc", "standin-roleassignment")
 OTHER = "http://elsewhere.example.org:8080/v2"
 
 
-async def test_a_controller_that_is_away_is_waited_for(real_stack: Stage, place: Place) -> None:
+async def test_order_waits_for_a_stopped_korc_and_resumes(real_stack: Stage, place: Place) -> None:
     """K-ORC is killed between probe and project. The order reports the wait and resumes when K-ORC is back."""
     order = place("away")
     await real_stack.kill("korc")
@@ -51,7 +51,7 @@ async def test_a_controller_that_is_away_is_waited_for(real_stack: Stage, place:
 
 
 @pytest.mark.row("A12", "A19")
-async def test_a_new_password_is_a_new_secret_and_nothing_is_ready_before_it_is_applied(
+async def test_rotation_keeps_the_old_password_and_is_not_ready_until_korc_applies_the_new_one(
     real_stack: Stage, register: Register
 ) -> None:
     """K-ORC is down after the rotation request, so reconciliations leave the order between two generations."""
@@ -82,7 +82,9 @@ async def test_a_new_password_is_a_new_secret_and_nothing_is_ready_before_it_is_
     assert await service.passwords() == passwords
 
 
-async def test_an_overdue_refresh_is_requested_again(real_stack: Stage, register: Register) -> None:
+async def test_overdue_refresh_of_an_endpoint_is_requested_from_korc_again(
+    real_stack: Stage, register: Register
+) -> None:
     kind, suffix = "Endpoint", "endpoint-public"
     order = register("refresh", catalog=catalog("public"))
     await order.place()
@@ -115,7 +117,7 @@ async def test_an_overdue_refresh_is_requested_again(real_stack: Stage, register
 
 
 @pytest.mark.row("S13", "C10")
-async def test_what_is_not_declared_any_more_goes_and_the_block_waits_until_it_is_gone(
+async def test_undeclared_children_are_deleted_and_their_block_waits_until_they_are_gone(
     real_stack: Stage, register: Register
 ) -> None:
     """The spec changes while the controllers are down. Both blocks report their wait, then become Ready."""
@@ -163,7 +165,7 @@ async def test_what_is_not_declared_any_more_goes_and_the_block_waits_until_it_i
 
 
 @pytest.mark.row("T08")
-async def test_the_ui_shows_what_an_order_waits_for(real_stack: Stage, place: Place, tmp_path: Path) -> None:
+async def test_temporal_ui_shows_what_an_order_waits_for(real_stack: Stage, place: Place, tmp_path: Path) -> None:
     """In a browser: an order that waits for its Keystone, and the same order when it is Ready."""
     order = place("reporting")
     images = Path(os.environ.get("C5C3_E2E_PICTURES") or tmp_path)

@@ -116,7 +116,7 @@ async def test_a_worker_killed_at_any_step_loses_and_duplicates_nothing(real_sta
 
 
 @pytest.mark.row("T10")
-async def test_registrations_written_while_watcher_and_temporal_are_dead_are_served(
+async def test_keystoneservices_changed_while_watcher_and_temporal_are_down_are_served(
     real_stack: Stage, register: Register
 ) -> None:
     """One is made, one deleted, one edited and one rotated in the meantime."""

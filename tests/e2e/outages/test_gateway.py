@@ -22,7 +22,7 @@ async def has_judged_the_404(order):
     await until(order.live, lambda live: live is None or bool(WAITS_AFTER_404.search(json.dumps(live["status"]))))
 
 
-async def test_a_gateways_404_ends_no_deletion_and_no_revocation(real_stack, tenants, entries):
+async def test_gateways_404_does_not_count_as_a_finished_deletion_or_revocation(real_stack, tenants, entries):
     tenant, entry = tenants(), entries("public")
     credential = tenant.order("KeystoneApplicationCredential", f"{tenant.name}-leaving", **tenant.pair)
     role = tenant.order("KeystoneRoleAssignment", f"{tenant.name}-reader", **tenant.pair, role="reader")

@@ -37,7 +37,7 @@ async def latched(service: Service, kind: str, suffix: str) -> Object:
 
 
 @pytest.mark.row("S24", "S29")
-async def test_a_keystone_outage_heals_by_itself_in_both_blocks_and_never_onto_a_stranger(
+async def test_catalog_and_account_recover_from_an_outage_without_adopting_foreign_resources(
     real_stack: Stage, register: Register, tmp_path: Path
 ) -> None:
     """K-ORC has a token when Keystone stops, so it treats every failed create as a permanent misconfiguration.

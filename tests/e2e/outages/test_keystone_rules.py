@@ -50,7 +50,7 @@ async def test_password_and_credential_rotate_together_without_a_wrong_password(
 
 
 @pytest.mark.parametrize("restart", [False, True], ids=["cached token", "first login"])
-async def test_a_refused_password_is_not_repeated_and_a_rotation_of_the_user_mends_it(real_stack, tenants, restart):
+async def test_refused_password_is_not_retried_and_rotating_the_user_fixes_it(real_stack, tenants, restart):
     tenant = tenants()
     await tenant.ready()
     if restart:
@@ -102,7 +102,7 @@ async def test_passwords_are_due_before_they_expire(tenants, register):
 
 @pytest.mark.prove
 @pytest.mark.timeout(600)
-async def test_a_rotation_at_the_limit_of_credentials_is_reported_after_three_minutes(tenants):
+async def test_rotation_blocked_by_keystones_credential_limit_is_reported_after_three_minutes(tenants):
     tenant = tenants()
     other = tenant.order("KeystoneApplicationCredential", f"{tenant.name}-other", **tenant.pair)
     await tenant.ready()

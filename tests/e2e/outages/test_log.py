@@ -15,7 +15,9 @@ from tests.support.stack.stage import Order, Stage, unique
 pytestmark = pytest.mark.timeout(900)
 
 
-async def test_trouble_that_is_expected_is_told_in_sentences(ground: Estate, place: Callable[..., Order]) -> None:
+async def test_sealed_openbao_is_logged_as_warnings_without_stack_traces(
+    ground: Estate, place: Callable[..., Order]
+) -> None:
     """OpenBao is sealed: steps fail and are tried again. No stack traces, and every line belongs to its order."""
     order = ground.database(unique("troubled"))
     await order.place()
@@ -36,7 +38,9 @@ async def test_trouble_that_is_expected_is_told_in_sentences(ground: Estate, pla
         assert "Traceback" not in json.dumps(line)
 
 
-async def test_an_outage_is_told_once_and_not_by_every_poller(real_stack: Stage, place: Callable[..., Order]) -> None:
+async def test_temporal_outage_is_logged_in_a_few_lines_and_not_by_every_poller(
+    real_stack: Stage, place: Callable[..., Order]
+) -> None:
     """Both programs report a Temporal outage in a few JSON lines."""
     order = place("outlived")
     await order.place()

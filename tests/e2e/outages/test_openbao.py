@@ -28,7 +28,7 @@ pytestmark = pytest.mark.timeout(900)
 
 
 @pytest.mark.row("M13", "M25")
-async def test_a_sealed_openbao_is_said_and_holds_deletion_and_heals(real_stack: Stage, ground: Estate) -> None:
+async def test_sealed_openbao_is_reported_blocks_deletion_and_orders_recover(real_stack: Stage, ground: Estate) -> None:
     before, after = ground.database(unique("before")), ground.database(unique("after"))
     await before.place()
     await before.is_ready()
@@ -51,7 +51,9 @@ async def test_a_sealed_openbao_is_said_and_holds_deletion_and_heals(real_stack:
 
 
 @pytest.mark.row("M13", "M14")
-async def test_a_refused_login_names_the_scripts_and_nothing_secret(real_stack: Stage, ground: Estate) -> None:
+async def test_refused_openbao_login_names_the_setup_scripts_and_leaks_no_secret(
+    real_stack: Stage, ground: Estate
+) -> None:
     """The token is read at each login, so breaking and repairing it take effect immediately."""
     file = operator.token_file(real_stack.stack)
     token = file.read_text()
@@ -105,7 +107,7 @@ async def test_a_refused_login_names_the_scripts_and_nothing_secret(real_stack: 
 
 
 @pytest.mark.row("M13")
-async def test_a_certificate_that_expires_or_changes_hands_is_said_and_read_anew(
+async def test_expired_client_certificate_is_reported_and_its_replacement_is_picked_up(
     real_stack: Stage, ground: Estate
 ) -> None:
     """cert-manager would renew in time, so the test substitutes an expired certificate."""
@@ -129,7 +131,9 @@ async def test_a_certificate_that_expires_or_changes_hands_is_said_and_read_anew
 
 
 @pytest.mark.row("M16", "M27")
-async def test_ten_passes_and_a_restart_make_no_new_user_and_write_nothing(real_stack: Stage, ground: Estate) -> None:
+async def test_ten_reconciliations_and_a_restart_create_no_user_and_write_nothing(
+    real_stack: Stage, ground: Estate
+) -> None:
     order = await ground.database(unique("steady")).place()
     await order.settles()
     before, users = await order.external(), await order.users()
@@ -162,7 +166,7 @@ async def test_ten_passes_and_a_restart_make_no_new_user_and_write_nothing(real_
 
 
 @pytest.mark.row("M30")
-async def test_the_bootstrap_may_run_again_and_again(ground: Estate) -> None:
+async def test_repeating_the_bootstrap_keeps_the_allowed_roles(ground: Estate) -> None:
     connection = openbao.connection(ground.stage.stack)
     before = await asyncio.to_thread(ground.bao.read, f"database/mariadb/config/{ground.tenant.name}")
     for _ in range(2):

@@ -96,7 +96,7 @@ async def scene(real_stack: Stage, ground: Estate, tmp_path_factory: pytest.Temp
 
 
 @pytest.mark.row("O01")
-async def test_what_is_served_is_what_is_documented(scene: Scene) -> None:
+async def test_exported_metrics_and_labels_match_the_documentation(scene: Scene) -> None:
     known, found = documented(), dict[str, set[str]]()
     for text in scene.served.values():
         for family in text_string_to_metric_families(text):
@@ -112,7 +112,7 @@ async def test_what_is_served_is_what_is_documented(scene: Scene) -> None:
 
 
 @pytest.mark.row("O01")
-async def test_no_label_has_a_value_of_an_order(scene: Scene) -> None:
+async def test_no_metric_label_contains_an_order_name_namespace_or_uid(scene: Scene) -> None:
     """Nor of a namespace, plane or uid. Cardinality must not grow with the orders."""
     theirs = re.compile(r"team-a|waiting-|leaving-|measured-|[0-9a-f]{8}-[0-9a-f]{4}")
     for text in scene.served.values():
@@ -130,7 +130,7 @@ async def test_every_expression_of_the_dashboard_has_data(scene: Scene) -> None:
         assert named_in(each) <= SELDOM | {"temporal_activity_execution_failed_total"}, each
 
 
-async def test_every_expression_of_an_alert_can_be_asked_and_reads_what_is_there(scene: Scene) -> None:
+async def test_every_alert_expression_is_valid_and_uses_existing_metrics(scene: Scene) -> None:
     for rule in alerts():
         await scene.prometheus.query(rule["expr"])
         for name in named_in(rule["expr"]) - SELDOM:
@@ -138,7 +138,7 @@ async def test_every_expression_of_an_alert_can_be_asked_and_reads_what_is_there
             assert there, f"{rule['alert']} reads {name}, of which there is nothing"
 
 
-async def test_a_worker_that_is_gone_is_an_alarm_until_it_is_back(scene: Scene) -> None:
+async def test_alert_fires_while_the_worker_is_down(scene: Scene) -> None:
     await scene.stage.kill("worker")
     try:
         await scene.prometheus.fires("C5C3WorkerNotPolling")
@@ -147,7 +147,7 @@ async def test_a_worker_that_is_gone_is_an_alarm_until_it_is_back(scene: Scene) 
     await scene.prometheus.is_silent("C5C3WorkerNotPolling")
 
 
-async def test_a_watcher_that_is_gone_is_an_alarm_until_it_is_back(scene: Scene) -> None:
+async def test_alert_fires_while_the_watcher_is_down(scene: Scene) -> None:
     await scene.stage.kill("watcher")
     try:
         await scene.prometheus.fires("C5C3NoActiveWatcher")

@@ -95,7 +95,7 @@ async def _timed(wait: Awaitable[object]) -> float:
     return time.monotonic() - began
 
 
-async def test_a_deleted_store_of_a_served_plane_comes_back(
+async def test_deleted_store_of_a_served_plane_is_recreated(
     real_stack: Stage, tenants: Tenants, register: Callable[..., Service]
 ) -> None:
     """The stack's External Secrets sets no finalizer on a store, so the test does what version 2.9 does."""

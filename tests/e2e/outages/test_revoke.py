@@ -14,7 +14,7 @@ from tests.support.stack.vhosts import needs_broker
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 
 
-async def test_every_credential_is_refused_and_the_undo_delivers_new_ones(real_stack, tmp_path):
+async def test_revoke_invalidates_every_credential_and_undo_delivers_new_ones(real_stack, tmp_path):
     async with whole_tenant(real_stack, tmp_path) as tenant:
         user = tenant.identity.user
         await tenant.shell.run(f"c5c3-orders pause {user.workflow_id}")

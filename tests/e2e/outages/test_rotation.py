@@ -43,7 +43,7 @@ async def test_a_rotation_waits_for_the_end_of_an_outage(
 
 
 @pytest.mark.row("U18", "AC08", "AC18")
-async def test_nothing_is_delivered_or_ended_before_the_backup(tenants: Tenants) -> None:
+async def test_new_credentials_are_delivered_and_old_ones_revoked_only_after_the_backup(tenants: Tenants) -> None:
     tenant = tenants()
     raised, credential = tenant.order("KeystoneUser", f"{tenant.name}-raised"), tenant.credential
     credential.spec["rotation"] = {"gracePeriod": "0s"}
@@ -69,7 +69,7 @@ async def test_nothing_is_delivered_or_ended_before_the_backup(tenants: Tenants)
 
 
 @pytest.mark.row("R12", "AC20")
-async def test_a_new_password_stops_neither_a_role_nor_a_deletion(tenants: Tenants) -> None:
+async def test_password_rotation_neither_removes_a_role_nor_blocks_a_credentials_deletion(tenants: Tenants) -> None:
     tenant = tenants()
     await tenant.ready()
     async with tenant.stage.without("korc"):
@@ -103,7 +103,7 @@ async def test_a_rotation_continues_after_the_worker_is_killed(tenants: Tenants,
 
 
 @pytest.mark.row("A11", "A12")
-async def test_a_password_is_made_once_per_generation_whoever_asks_and_whatever_dies(
+async def test_one_password_per_generation_despite_concurrent_requests_and_worker_kills(
     real_stack: Stage, register: Register
 ) -> None:
     """Reconciliations and worker kills keep the password.

@@ -23,7 +23,7 @@ async def reads(stage: Stage, reason: str) -> None:
     await until(reported, lambda found: found == reason, 180)
 
 
-async def test_a_wrong_ca_fails_its_probe_although_korc_has_a_client_and_reaches_no_tenant(real_stack, tmp_path):
+async def test_wrong_ca_fails_the_planes_probe_despite_korcs_cache_and_is_not_delivered(real_stack, tmp_path):
     async def trusts(certificate):
         change = {"stringData": {"cacert": certificate.read_text()}}
         await kube.patch(real_stack.stack, "management", "secrets", PLANE.namespace, "keystone-admin-cloud", change)
@@ -41,7 +41,7 @@ async def test_a_wrong_ca_fails_its_probe_although_korc_has_a_client_and_reaches
         await tenant.remove()
 
 
-async def test_refused_tokens_are_reported_as_an_outage_and_heal_without_a_person(real_stack):
+async def test_refused_tokens_are_reported_as_an_outage_and_the_plane_recovers(real_stack):
     await reads(real_stack, "AdminCredentialReady")
     async with gateway_before_keystone(real_stack) as gateway:
         with gateway.answering(401, to=all_but_logins):

@@ -88,7 +88,7 @@ async def test_a_role_stays_bound_until_its_last_order_is_deleted(tenants: Tenan
 
 
 @pytest.mark.row("S28")
-async def test_a_plane_kind_that_is_not_served_releases_no_finalizer(real_stack: Stage, place: Place) -> None:
+async def test_unserved_controlplane_crd_releases_no_finalizer(real_stack: Stage, place: Place) -> None:
     """The definition stops being served during a deletion. That must not count as a deleted plane."""
     order = await place("unserved").place()
     await order.is_ready()
@@ -147,7 +147,7 @@ async def test_an_account_is_delivered_through_the_documented_cluster_store(
 
 
 @pytest.mark.row("M20")
-async def test_a_database_of_a_keystone_on_another_cluster(real_stack: Stage) -> None:
+async def test_database_is_created_on_the_target_cluster_that_hosts_keystone(real_stack: Stage) -> None:
     """MariaDB and Database are on that cluster, with the test as their operator. Credential and order stay put."""
     placed = {"targetClusterRef": {"name": operator.TARGET}}
     async with estate(real_stack, keystone=placed) as ground, keystone_there(ground):

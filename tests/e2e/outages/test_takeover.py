@@ -16,9 +16,7 @@ Place = Callable[..., Order]
 
 
 @pytest.mark.row("S30")
-async def test_an_order_of_the_reference_operator_is_carried_on_without_a_write(
-    real_stack: Stage, place: Place
-) -> None:
+async def test_order_from_cobaltcore_is_taken_over_with_only_status_writes(real_stack: Stage, place: Place) -> None:
     """Its children, finalizer and status as that operator leaves them, made while our programs are down."""
     here = real_stack.stack
     order = place("inherited")

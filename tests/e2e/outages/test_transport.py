@@ -46,7 +46,7 @@ async def warm(stage: Stage, place: Place) -> None:
 @pytest.mark.prove
 @pytest.mark.row("P05")
 @pytest.mark.row("S29")
-async def test_an_outage_heals_by_itself_and_never_onto_a_stranger(real_stack: Stage, place: Place) -> None:
+async def test_orders_recover_from_an_outage_without_adopting_foreign_projects(real_stack: Stage, place: Place) -> None:
     """One outage, three orders. One recovers, and two lose their names to foreign projects before K-ORC retries.
 
     One of the two is deleted at once, the other after reporting the collision. Both foreign projects survive.
@@ -88,7 +88,9 @@ async def test_an_outage_heals_by_itself_and_never_onto_a_stranger(real_stack: S
 
 
 @pytest.mark.row("P05")
-async def test_a_refused_clearing_is_said_and_heals_with_the_right(real_stack: Stage, place: Place) -> None:
+async def test_missing_right_to_clear_a_latched_error_is_reported_and_granting_it_recovers(
+    real_stack: Stage, place: Place
+) -> None:
     await warm(real_stack, place)
     order = place("forbidden")
     role = await kube.get(real_stack.stack, "management", ROLE, None, "c5c3-orders")
@@ -151,7 +153,7 @@ async def own_plane(real_stack: Stage) -> AsyncIterator[Plane]:
 
 
 @pytest.mark.row("P09")
-async def test_deletion_is_patient_with_a_plane_and_fails_open_without(
+async def test_deletion_waits_for_keystone_only_while_the_plane_exists(
     real_stack: Stage, place: Place, own_plane: Plane
 ) -> None:
     """One order of a plane that stays and one of a plane that goes, both deleted while Keystone does not answer."""

@@ -31,7 +31,7 @@ def naming(order: Order, kind: str, name: str, **spec: object) -> Object:
     }  # fmt: skip
 
 
-async def test_an_order_that_is_replaced_gets_its_finalizer_back_and_leaves_nothing(
+async def test_order_replaced_with_kubectl_gets_its_finalizer_back_and_leaves_nothing(
     real_stack: Stage, place: Place
 ) -> None:
     """As `kubectl replace -f` with the order's own file does it; then its status is wiped, too."""
@@ -51,7 +51,9 @@ async def test_an_order_that_is_replaced_gets_its_finalizer_back_and_leaves_noth
 
 @pytest.mark.row("P08")
 @pytest.mark.row("T11")
-async def test_references_hold_a_deletion_and_it_goes_on_by_itself(real_stack: Stage, place: Place) -> None:
+async def test_deletion_waits_for_referring_orders_and_resumes_when_they_are_deleted(
+    real_stack: Stage, place: Place
+) -> None:
     order = await place("held").place()
     live = await order.is_ready()
     project, (served,) = live["status"]["projectID"], await order.open_runs()
@@ -93,7 +95,7 @@ async def test_references_hold_a_deletion_and_it_goes_on_by_itself(real_stack: S
     assert all(earlier[1] <= later[0] for earlier, later in itertools.pairwise(spans)), "runs overlapped"
 
 
-async def test_an_order_deleted_the_moment_it_was_placed_leaves_nothing(place: Place) -> None:
+async def test_order_deleted_during_provisioning_leaves_nothing(place: Place) -> None:
     """The deletion arrives during provisioning, slightly later for each order."""
     orders = [place("brief") for _ in range(6)]
 

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.timeout(1800)
 Place = Callable[..., Order]
 
 
-async def test_the_stacks_own_external_plane_serves_orders(place: Place) -> None:
+async def test_order_on_an_external_plane_becomes_ready(place: Place) -> None:
     order = await place("ext", namespace="team-ext", plane=Plane("cp-ext", "openstack-ext")).place()
     await order.is_ready()
     assert len(await order.rows()) == 1

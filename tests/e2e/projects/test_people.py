@@ -21,7 +21,7 @@ Place = Callable[..., Order]
 
 
 @pytest.mark.row("T01")
-async def test_one_workflow_per_order_and_the_same_id_for_a_re_created_one(real_stack: Stage, place: Place) -> None:
+async def test_order_has_one_open_run_and_keeps_its_workflow_id_when_recreated(real_stack: Stage, place: Place) -> None:
     order = await place("typed").place()
     await order.is_ready()
     (first,) = await until(order.open_runs, lambda runs: len(runs) == 1)
@@ -45,7 +45,9 @@ async def test_one_workflow_per_order_and_the_same_id_for_a_re_created_one(real_
 
 
 @pytest.mark.row("T02")
-async def test_resync_by_command_line_by_wire_call_and_by_update(real_stack: Stage, place: Place) -> None:
+async def test_resync_by_temporal_cli_signal_or_update_each_causes_a_reconciliation(
+    real_stack: Stage, place: Place
+) -> None:
     """Each causes a full reconciliation, even of an up-to-date order. Only the first asks Keystone at once."""
     order = await place("resynced").place()
     await order.is_ready()
@@ -84,7 +86,7 @@ async def test_resync_by_command_line_by_wire_call_and_by_update(real_stack: Sta
 
 
 @pytest.mark.row("T02")
-async def test_the_update_answers_why_an_order_waits_and_why_a_deletion_does(place: Place, real_stack: Stage) -> None:
+async def test_resync_update_returns_why_an_order_or_its_deletion_waits(place: Place, real_stack: Stage) -> None:
     order = await place("stuck", plane=Plane("no-such-plane", "openstack")).place()
     await order.reads("ControlPlaneNotFound")
     answer: dict[str, Any] = await order.handle.execute_update("resync_now", result_type=dict)

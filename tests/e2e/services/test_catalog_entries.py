@@ -24,7 +24,9 @@ async def assign(stage, plane, *entries):
     ("theirs", "ordered", "count"),
     [("baremetal", "baremetal", 1), ("sharev2", "shared-file-system", 1), ("alarm", "alarming", 2)],
 )
-async def test_a_service_of_the_type_or_an_alias_is_a_collision_and_stays(real_stack, entries, theirs, ordered, count):
+async def test_existing_service_of_the_type_or_an_alias_is_a_collision_and_is_left_alone(
+    real_stack, entries, theirs, ordered, count
+):
     rows = [await real_stack.keystone.create("services", type=theirs, name=unique("theirs")) for _ in range(count)]
     try:
         entry = await entries("public", serviceType=ordered).place()
@@ -40,21 +42,21 @@ async def test_a_service_of_the_type_or_an_alias_is_a_collision_and_stays(real_s
 
 @pytest.mark.row("CE04")
 @pytest.mark.parametrize("type_", ["compute", "volumev3"])
-async def test_the_planes_own_types_are_refused_while_absent(entries, type_):
+async def test_reserved_service_types_are_refused_even_if_absent_from_the_catalog(entries, type_):
     entry = await entries("public", serviceType=type_).place()
     assert "reserves the service type" in (await entry.reads("CatalogReady", "ServiceCollision"))["message"]
     assert (await entry.rows(), await entry.children()) == ([], {})
 
 
 @pytest.mark.row("CE05")
-async def test_of_two_orders_for_aliases_one_gets_the_type(entries):
+async def test_only_one_of_two_orders_for_aliases_of_a_type_is_registered(entries):
     both = await asyncio.gather(*(entries("public", serviceType=each).place() for each in ("workflow", "workflowv2")))
     reasons = [(await each.reads("CatalogReady", "CatalogRegistered", "ServiceCollision"))["reason"] for each in both]
     assert sorted(reasons) == ["CatalogRegistered", "ServiceCollision"]
     assert await both[reasons.index("ServiceCollision")].rows() == []
 
 
-async def test_the_first_endpoint_waits_if_the_type_has_got_another_service_meanwhile(real_stack, entries):
+async def test_first_endpoint_is_not_created_if_a_foreign_service_took_the_type_meanwhile(real_stack, entries):
     entry = await entries().place()
     await entry.is_ready()
     theirs = await real_stack.keystone.create("services", type=entry.spec["serviceType"], name="theirs")
@@ -65,7 +67,7 @@ async def test_the_first_endpoint_waits_if_the_type_has_got_another_service_mean
 
 
 @pytest.mark.row("CE13")
-async def test_a_service_with_somebody_elses_endpoint_stays(real_stack, entries):
+async def test_service_with_a_foreign_endpoint_survives_the_orders_deletion(real_stack, entries):
     entry = await entries("public").place()
     service = (await entry.is_ready())["status"]["serviceID"]
     theirs = await real_stack.keystone.create(
@@ -78,7 +80,7 @@ async def test_a_service_with_somebody_elses_endpoint_stays(real_stack, entries)
 
 
 @pytest.mark.row("CE03")
-async def test_a_withdrawn_flag_freezes_the_entry_and_its_deletion_still_removes_it(real_stack, entries):
+async def test_withdrawn_allow_catalog_entries_freezes_the_entry_but_deletion_still_works(real_stack, entries):
     plane = Plane(unique("cp"), unique("catalog"))
     await real_stack.plane(plane, MANAGED, "team-a")
 
@@ -102,7 +104,7 @@ async def test_a_withdrawn_flag_freezes_the_entry_and_its_deletion_still_removes
 
 
 @pytest.mark.row("CE19")
-async def test_only_the_entry_for_its_own_cluster_admits_an_order(real_stack, entries):
+async def test_only_the_assignment_for_the_orders_cluster_can_allow_catalog_entries(real_stack, entries):
     plane = Plane(unique("cp"), unique("catalog"))
     assignments = [
         {"namespace": "team-a", "allowCatalogEntries": True},

@@ -53,7 +53,9 @@ async def paused(stage: Stage, service: Service, value: str | None) -> None:
 
 
 @pytest.mark.row("S13", "A12")
-async def test_a_block_that_is_put_back_under_another_name_is_made_anew(real_stack: Stage, register: Register) -> None:
+async def test_block_readded_under_another_name_gets_new_keystone_resources(
+    real_stack: Stage, register: Register
+) -> None:
     """K-ORC would permanently refuse a changed reference and rename the rest in place. Neither may happen."""
     service, name = whole(register, "renamed"), unique("newer")
     await service.place()
@@ -87,7 +89,7 @@ async def test_a_block_that_is_put_back_under_another_name_is_made_anew(real_sta
 
 
 @pytest.mark.row("S13", "S21")
-async def test_a_child_that_a_backup_brings_back_goes_by_itself(real_stack: Stage, register: Register) -> None:
+async def test_undeclared_child_restored_from_a_backup_is_deleted(real_stack: Stage, register: Register) -> None:
     service = whole(register, "restored")
     await service.place()
     await service.is_ready()
@@ -118,7 +120,7 @@ async def test_a_child_that_a_backup_brings_back_goes_by_itself(real_stack: Stag
 
 
 @pytest.mark.row("S07")
-async def test_a_namespace_that_is_taken_off_the_list_freezes_and_goes_on_when_it_is_back(
+async def test_unlisted_namespace_freezes_its_orders_until_it_is_listed_again(
     real_stack: Stage, own_plane: Plane, register: Register
 ) -> None:
     """`keystone-service-foreign-namespace`: nothing is written or lost, and deletion still works."""
@@ -176,9 +178,7 @@ async def test_a_namespace_that_is_taken_off_the_list_freezes_and_goes_on_when_i
 
 
 @pytest.mark.row("A15")
-async def test_a_role_that_does_not_exist_is_waited_for_and_said_to_be_missing(
-    real_stack: Stage, register: Register
-) -> None:
+async def test_missing_role_is_reported_and_assigned_once_it_is_created(real_stack: Stage, register: Register) -> None:
     """Simulates a two-minute wait by backdating K-ORC's condition. K-ORC preserves that time."""
     missing = unique("nobody-made")
     service = register("roles", account=lambda name: account(f"{name}-project", "member", missing))
@@ -214,7 +214,7 @@ async def test_a_role_that_does_not_exist_is_waited_for_and_said_to_be_missing(
 
 
 @pytest.mark.row("S16", "S17")
-async def test_deletion_is_patient_with_a_plane_and_fails_open_without(
+async def test_deletion_waits_for_failing_children_only_while_the_plane_exists(
     real_stack: Stage, own_plane: Plane, register: Register
 ) -> None:
     """K-ORC's credentials for managed children fail. The order waits, reports why, and goes with its plane."""

@@ -19,7 +19,7 @@ Register = Callable[..., Service]
 
 
 @pytest.mark.row("C01", "C04")
-async def test_a_service_row_is_taken_over_by_consent_alone(real_stack: Stage, register: Register) -> None:
+async def test_existing_service_is_taken_over_only_with_adopt(real_stack: Stage, register: Register) -> None:
     """Without it the row survives the order; with it the row is the order's, and goes with it."""
     kept, taken = register("kept", catalog=catalog("public")), register("taken", catalog=catalog("public"))
     rows = [
@@ -116,7 +116,7 @@ async def own_plane(real_stack: Stage) -> AsyncIterator[tuple[Plane, Object]]:
 
 
 @pytest.mark.row("A03")
-async def test_what_mariadb_takes_for_the_admins_name_is_refused_too(
+async def test_spellings_that_mariadb_equates_with_the_admins_name_are_refused(
     real_stack: Stage, register: Register, own_plane: tuple[Plane, Object]
 ) -> None:
     """Keystone also matches the admin's name with trailing blanks and letters whose accent does not decompose.
@@ -149,7 +149,7 @@ async def test_what_mariadb_takes_for_the_admins_name_is_refused_too(
 
 
 @pytest.mark.row("A10", "A09", "C01")
-async def test_a_collision_heals_when_what_was_in_the_way_goes(real_stack: Stage, register: Register) -> None:
+async def test_collision_ends_when_the_foreign_resource_is_deleted(real_stack: Stage, register: Register) -> None:
     """The user deletes the foreign resource. For the account, they also remove the block and declare it again."""
     service = register("heals", catalog=catalog("public"), account=lambda name: account(f"{name}-project", "member"))
     user = await real_stack.keystone.create("users", name=service.name, domain_id="default")
@@ -172,7 +172,7 @@ async def test_a_collision_heals_when_what_was_in_the_way_goes(real_stack: Stage
 
 
 @pytest.mark.row("A24")
-async def test_of_two_orders_for_one_identity_exactly_one_gets_each(
+async def test_each_contested_name_goes_to_exactly_one_of_several_simultaneous_orders(
     real_stack: Stage, register: Register, place: Callable[..., Order]
 ) -> None:
     """Two registrations from two namespaces, and a KeystoneProject for the same project, placed in the same moment."""
@@ -207,7 +207,7 @@ async def test_of_two_orders_for_one_identity_exactly_one_gets_each(
 
 
 @pytest.mark.row("C02")
-async def test_a_similar_user_or_service_is_no_collision(real_stack: Stage, register: Register) -> None:
+async def test_user_or_service_with_a_similar_name_does_not_collide(real_stack: Stage, register: Register) -> None:
     """K-ORC matches neither a longer name, nor the same name in another domain or of another type."""
     user = real_stack.keystone
     taken, domain = unique("billing"), await user.create("domains", name=unique("elsewhere"))

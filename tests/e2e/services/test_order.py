@@ -28,7 +28,9 @@ REQUESTS_TO_READY, REQUESTS_TO_DELETE, EVENTS = 50, 30, 150
 
 @pytest.mark.prove
 @pytest.mark.row("A18")
-async def test_one_order_alone_stays_within_its_requests_and_events(real_stack: Stage, register: Register) -> None:
+async def test_provisioning_stays_within_its_budget_of_requests_and_history_events(
+    real_stack: Stage, register: Register
+) -> None:
     """Counted by the API server's audit log and by Temporal, for an order with everything in another namespace."""
     service, audit = whole(register, "counted"), Audit(real_stack.stack)
     mark = audit.mark()
@@ -46,7 +48,9 @@ async def test_one_order_alone_stays_within_its_requests_and_events(real_stack: 
 
 @pytest.mark.prove
 @pytest.mark.row("S15")
-async def test_one_deletion_alone_stays_within_its_requests_and_events(real_stack: Stage, register: Register) -> None:
+async def test_deletion_stays_within_its_budget_of_requests_and_history_events(
+    real_stack: Stage, register: Register
+) -> None:
     """Counts until the order is gone. That signals the run again, which may check for a re-created order."""
     service, audit = whole(register, "counted"), Audit(real_stack.stack)
     await service.place()
@@ -82,7 +86,9 @@ def _watchers(request: Request) -> bool:
     return streams or request.name == "c5c3-orders-watcher"
 
 
-async def test_a_built_in_registration_of_a_plane_is_an_ordinary_order(real_stack: Stage, register: Register) -> None:
+async def test_keystoneservice_owned_by_a_plane_is_served_like_any_other_order(
+    real_stack: Stage, register: Register
+) -> None:
     """As a plane writes it for Glance: in the service's namespace, labelled and owned by the plane."""
     await real_stack.keystone.ensure_role("service")
     service = register(

@@ -24,7 +24,7 @@ UNLATCHED_AT = "c5c3.io/korc-transport-unlatched-at"
 
 
 @pytest.mark.row("A06")
-async def test_a_store_that_is_not_ready_stops_the_account_alone_and_heals(
+async def test_unready_store_blocks_only_the_account_until_it_is_repaired(
     real_stack: Stage, register: Register
 ) -> None:
     """The plane's store points to an address without a listener until the test repairs it."""
@@ -77,7 +77,7 @@ async def test_a_store_that_is_not_ready_stops_the_account_alone_and_heals(
 
 
 @pytest.mark.row("K03")
-async def test_failures_of_an_external_keystone_read_as_their_classes_and_heal(
+async def test_each_failure_of_an_external_keystone_has_its_own_reason_and_recovers(
     real_stack: Stage, register: Register, tmp_path: Path
 ) -> None:
     """Four planes, broken in four ways after their imports were resolved; each heals when its Secret is mended."""
@@ -102,7 +102,7 @@ async def test_failures_of_an_external_keystone_read_as_their_classes_and_heal(
 
 
 @pytest.mark.row("S24")
-async def test_a_latch_of_any_kind_is_cleared(real_stack: Stage, register: Register) -> None:
+async def test_latched_error_is_cleared_on_every_kind_of_child(real_stack: Stage, register: Register) -> None:
     """Of an account in a domain of its own, imports and assignments included; then the registration is whole again."""
     domain = await real_stack.keystone.create("domains", name=unique("domain"))
     service = register(
@@ -127,7 +127,7 @@ async def test_a_latch_of_any_kind_is_cleared(real_stack: Stage, register: Regis
         await real_stack.keystone.delete("domains", domain["id"])
 
 
-async def test_a_latch_of_a_groups_import_is_cleared(real_stack, tenants):
+async def test_latched_error_of_an_imported_group_is_cleared(real_stack, tenants):
     tenant = tenants()
     people = tenant.for_group()
     await tenant.ready(tenant.project, people)

@@ -91,7 +91,7 @@ async def test_every_part_of_the_delivery_is_restored_after_a_deletion_or_an_edi
 
 
 @pytest.mark.row("T02")
-async def test_a_rotation_that_cannot_be_is_refused_with_the_reason(real_stack: Stage, register: Register) -> None:
+async def test_impossible_rotation_is_refused_with_the_reason(real_stack: Stage, register: Register) -> None:
     bare = register("bare", catalog=catalog())
     refused = register("admin", account=lambda name: account(name, userName="admin"))
     await asyncio.gather(bare.place(), refused.place())
@@ -103,9 +103,7 @@ async def test_a_rotation_that_cannot_be_is_refused_with_the_reason(real_stack: 
 
 
 @pytest.mark.row("A18", "A19", "A20")
-async def test_a_change_is_pushed_and_fetched_and_nothing_moves_without_one(
-    real_stack: Stage, register: Register
-) -> None:
+async def test_secret_is_pushed_and_fetched_only_when_it_changes(real_stack: Stage, register: Register) -> None:
     service = await register("pushed", account=lambda name: account(f"{name}-project", "member")).place()
     await service.is_ready()
     await service.quiet()  # External Secrets may still write its status

@@ -114,14 +114,14 @@ async def session(bank: Bank) -> AsyncIterator[Session]:
         yield made
 
 
-async def test_a_schema_that_is_there_is_another_ones_and_stays(bank: Bank, session: Session) -> None:
+async def test_existing_foreign_schema_is_neither_claimed_nor_dropped(bank: Bank, session: Session) -> None:
     bank.sql("CREATE DATABASE invoices", "CREATE TABLE invoices.paid (n INT)")
     assert not await session.run(NAME, claiming("invoices", "u1", "openstack"))
     assert not await session.run(NAME, dropping("invoices", "u1", "openstack", with_data=True))
     assert bank.sql("SHOW TABLES FROM invoices") == ["paid"]
 
 
-async def test_a_claimed_schema_is_its_orders_however_often_it_is_asked(bank: Bank, session: Session) -> None:
+async def test_claimed_schema_can_be_reclaimed_and_dropped_only_by_its_order(bank: Bank, session: Session) -> None:
     for _ in range(2):
         assert await session.run(NAME, claiming("reports", "u1", "openstack"))
     assert not await session.run(NAME, claiming("reports", "u2", "openstack"))
@@ -133,7 +133,9 @@ async def test_a_claimed_schema_is_its_orders_however_often_it_is_asked(bank: Ba
     assert await session.run(NAME, dropping("reports", "u1", "openstack", with_data=True)), "gone is gone"
 
 
-async def test_what_mariadb_operator_made_anew_goes_while_nobody_has_used_it(bank: Bank, session: Session) -> None:
+async def test_schema_recreated_by_mariadb_operator_is_dropped_only_while_empty_and_unclaimed(
+    bank: Bank, session: Session
+) -> None:
     anew = f"CREATE DATABASE anew CHARACTER SET = '{CHARACTER_SET}' COLLATE = '{COLLATION}'"
     for statements, goes in (
         ((anew,), True),
@@ -147,14 +149,14 @@ async def test_what_mariadb_operator_made_anew_goes_while_nobody_has_used_it(ban
         bank.sql("DROP DATABASE IF EXISTS anew")
 
 
-async def test_asking_leaves_no_user_and_no_role(bank: Bank, session: Session) -> None:
+async def test_claiming_a_schema_leaves_no_temporary_user_or_role(bank: Bank, session: Session) -> None:
     users = bank.sql("SELECT User FROM mysql.user")
     assert await session.run(NAME, claiming("traceless", "u1", "openstack"))
     assert bank.sql("SELECT User FROM mysql.user") == users
     assert await session.read_role(NAME) is None
 
 
-async def test_of_two_that_ask_at_once_one_gets_the_schema(bank: Bank) -> None:
+async def test_exactly_one_of_several_concurrent_claims_gets_the_schema(bank: Bank) -> None:
     async def ask(number: int) -> bool:
         async with bank.session() as one:
             return await one.run(f"{NAME}-{number}", claiming("wanted", f"u{number}", "openstack"))
@@ -163,7 +165,9 @@ async def test_of_two_that_ask_at_once_one_gets_the_schema(bank: Bank) -> None:
 
 
 @pytest.mark.parametrize("first", ["reports", "Reports"])
-async def test_schemas_are_told_apart_as_the_server_does(bank: Bank, session: Session, first: str) -> None:
+async def test_case_of_schema_names_matters_only_if_it_matters_to_the_server(
+    bank: Bank, session: Session, first: str
+) -> None:
     second = first.swapcase()
     for schema, key, folded in ((first, "u1", True), (second, "u2", False)):
         assert await session.run(NAME, claiming(schema, key, "folding")) == folded
@@ -174,7 +178,7 @@ async def test_schemas_are_told_apart_as_the_server_does(bank: Bank, session: Se
             assert await session.run(NAME, dropping(schema, key, namespace, with_data=True))
 
 
-async def test_a_server_that_wants_tls_is_spoken_to_by_its_planes_authority(bank: Bank, session: Session) -> None:
+async def test_server_that_requires_tls_is_verified_with_the_planes_ca(bank: Bank, session: Session) -> None:
     steps, port = Bootstrap(openbao.connection(bank.stack)), bank.folding.ports["mariadb"]
     password, address = mariadb.root_password(bank.folding), f"127.0.0.1:{port}"
     ca = openbao.authority_pair(bank.stack).certificate
@@ -199,7 +203,7 @@ async def test_a_server_that_wants_tls_is_spoken_to_by_its_planes_authority(bank
         steps.database_tenant(Tenant("openstack", "folding", address), password)
 
 
-async def test_a_credential_lives_for_two_days_whatever_openbao_grants_by_default(bank: Bank) -> None:
+async def test_credential_lease_lasts_two_days_despite_openbaos_default_ttl(bank: Bank) -> None:
     client = openbao.connection(bank.stack).client()
     path = "order.openstack.lives-12345678-database"
     client.write_data(f"database/mariadb/roles/{path}", data=role("reports", "openstack"))
@@ -210,7 +214,7 @@ async def test_a_credential_lives_for_two_days_whatever_openbao_grants_by_defaul
     client.write_data(f"sys/leases/revoke-prefix/database/mariadb/creds/{path}", data={"sync": True})
 
 
-async def test_a_server_that_is_away_does_not_tell_whose_a_schema_is(bank: Bank, session: Session) -> None:
+async def test_claim_on_an_unreachable_server_raises_a_transient_error(bank: Bank, session: Session) -> None:
     steps = Bootstrap(openbao.connection(bank.stack))
     steps.database_tenant(Tenant("openstack", "away", "127.0.0.1:1"), "x")
     with pytest.raises(OpenBaoError, match="connection refused") as caught:

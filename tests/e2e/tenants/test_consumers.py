@@ -78,14 +78,14 @@ async def test_the_sdk_and_the_client_log_in_with_a_services_secret(register, tm
     assert await logins(service, await service.credentials(), tmp_path) == {(status["projectID"], status["userID"])}
 
 
-async def test_a_login_on_a_target_cluster_names_the_public_interface(tenants):
+async def test_clouds_yaml_uses_the_public_interface_only_on_a_target_cluster(tenants):
     near, far = tenants(), tenants(cluster="target")
     await asyncio.gather(near.ready(near.user), far.ready(far.user))
     documents = [yaml.safe_load((await each.user.delivered())["clouds.yaml"]) for each in (near, far)]
     assert [each["clouds"]["admin"]["endpoint_type"] for each in documents] == ["internal", "public"]
 
 
-async def test_sqlalchemy_connects_with_the_url(ground):
+async def test_sqlalchemy_connects_with_the_delivered_url(ground):
     """On the target cluster, because its address is one that this machine reaches."""
     order = await ground.database(unique("url"), cluster="target", policy="Delete").place()
     await kube.patch(

@@ -31,7 +31,9 @@ async def makes_another(tenant: Tenant) -> int:
 
 
 @pytest.mark.row("AC01", "AC07", "AC16")
-async def test_generations_overlap_and_the_last_one_with_an_expiry_is_replaced(tenants: Tenants) -> None:
+async def test_generations_overlap_and_an_expiring_credential_is_replaced_by_one_without_expiry(
+    tenants: Tenants,
+) -> None:
     tenant = tenants()
     order = tenant.credential
     await tenant.ready()

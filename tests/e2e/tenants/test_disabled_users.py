@@ -43,7 +43,7 @@ async def test_a_password_rotation_leaves_disabled_users_disabled(real_stack, te
     assert outcomes == [(False, False)] * 7
 
 
-async def test_a_disabled_user_that_k_orc_cannot_report_is_not_written(real_stack, tenants):
+async def test_disabled_user_whose_state_korc_cannot_report_is_not_reenabled(real_stack, tenants):
     """The description is too long for K-ORC's status, so the import never gets more than its id."""
     user = await tenants("banned").user.place()
     await user.is_ready()

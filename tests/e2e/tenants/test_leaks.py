@@ -26,7 +26,9 @@ async def command(login: dict[str, str], order: Placed, verb: str, *more: str) -
     return said
 
 
-async def test_on_a_target_cluster_keystone_refuses_the_old_logins(real_stack: Stage, tenants: Tenants) -> None:
+async def test_rotate_now_on_a_target_cluster_makes_keystone_refuse_the_old_logins(
+    real_stack: Stage, tenants: Tenants
+) -> None:
     tenant = tenants("leak", cluster="target")
     user, credential = tenant.user, tenant.credential
     await tenant.ready()
@@ -60,7 +62,7 @@ async def test_on_a_target_cluster_keystone_refuses_the_old_logins(real_stack: S
     assert (await credential.live() or {})["metadata"]["generation"] == 1, "no command edits the spec"
 
 
-async def test_a_service_loses_its_old_password_and_a_retired_credential(
+async def test_rotate_now_ends_a_services_old_password_and_its_retired_credential(
     real_stack: Stage, register: Callable[..., Service]
 ) -> None:
     service = register("leak", account=lambda name: account(name, "member", credentialType="ApplicationCredential"))
@@ -90,7 +92,7 @@ async def test_the_broker_refuses_the_old_users_even_if_they_are_connected(real_
     assert [await opens(url) for url in (first, second, await order.url())] == [False, False, True]
 
 
-async def test_the_database_refuses_the_old_users(real_stack: Stage, ground: Estate) -> None:
+async def test_rotate_now_makes_mariadb_refuse_all_earlier_users(real_stack: Stage, ground: Estate) -> None:
     order = await ground.database(unique("leak")).place()
     await order.settles()
     async with editor(real_stack, order.namespace) as login:

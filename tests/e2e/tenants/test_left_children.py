@@ -15,7 +15,7 @@ LEFT = "by an earlier order of this name"
 
 
 @pytest.mark.parametrize("reserved", ["image", "volumev3"])
-async def test_a_left_service_does_not_get_a_reserved_type(real_stack, entries, reserved):
+async def test_leftover_service_cannot_be_changed_to_a_reserved_type_by_a_new_order(real_stack, entries, reserved):
     entry = await entries("public").place()
     service, first_type = (await entry.is_ready())["status"]["serviceID"], entry.spec["serviceType"]
     await entry.strip()
@@ -27,7 +27,7 @@ async def test_a_left_service_does_not_get_a_reserved_type(real_stack, entries, 
     assert (row["type"], await entry.rows()) == (first_type, [])
 
 
-async def test_a_left_user_does_not_get_a_reserved_name(real_stack, tenants):
+async def test_leftover_user_cannot_be_renamed_to_a_reserved_name_by_a_new_order(real_stack, tenants):
     user = await tenants("left").user.place()
     id_ = (await user.is_ready())["status"]["userID"]
     await user.strip()

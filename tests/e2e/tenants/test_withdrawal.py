@@ -14,7 +14,7 @@ async def roles_of(credential):
 
 
 @pytest.mark.row("R14")
-async def test_a_later_role_reaches_the_credential_and_a_withdrawn_one_leaves_it(tenants):
+async def test_credential_gains_a_role_assigned_later_and_loses_a_withdrawn_role(tenants):
     tenant = tenants()
     tenant.role.spec["role"] = "reader"
     await tenant.ready()
@@ -35,7 +35,7 @@ async def test_a_later_role_reaches_the_credential_and_a_withdrawn_one_leaves_it
     assert (await tenant.credential.status())["credentialGeneration"] == 2
 
 
-async def test_k_orc_objects_that_use_the_delivered_secret_go_before_the_revocation(real_stack, tenants):
+async def test_revocation_waits_until_no_korc_object_uses_the_delivered_secret(real_stack, tenants):
     tenant = tenants()
     order, at = tenant.credential, (real_stack.stack, "management")
     await tenant.ready()
@@ -59,7 +59,7 @@ async def test_k_orc_objects_that_use_the_delivered_secret_go_before_the_revocat
     assert await order.delivered() == {}
 
 
-async def test_a_scheduled_password_waits_while_the_delivered_secret_is_immutable(real_stack, tenants):
+async def test_scheduled_rotation_waits_while_the_delivered_secret_is_immutable(real_stack, tenants):
     tenant = tenants()
     user, secret = tenant.user, ("management", SECRETS, tenant.namespace, f"{tenant.name}-credentials")
     await tenant.ready(user)
@@ -73,7 +73,7 @@ async def test_a_scheduled_password_waits_while_the_delivered_secret_is_immutabl
 
 
 @pytest.mark.parametrize("regions", [1, 2])
-async def test_a_service_with_endpoints_for_other_regions_stays(real_stack, register, regions):
+async def test_service_with_endpoints_of_other_regions_survives_the_orders_deletion(real_stack, register, regions):
     service = await register(catalog=catalog("public")).place()
     id_ = (await service.is_ready())["status"]["catalog"]["serviceID"]
     fields = {"service_id": id_, "interface": "public", "url": "https://two.example.org"}

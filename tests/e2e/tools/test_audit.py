@@ -32,7 +32,7 @@ async def findings(shell, *about):
     return [each for each in found["findings"] if any(word in str(each) for word in about)]
 
 
-async def test_each_change_by_hand_is_named_and_its_remedy_works(real_stack, tenants, register, shell):
+async def test_audit_finds_each_manual_change_and_its_remedy_works(real_stack, tenants, register, shell):
     keystone, tenant, service = real_stack.keystone, tenants("audited"), whole(register, "audited")
     await asyncio.gather(tenant.ready(), service.place())
     await service.is_ready()

@@ -15,7 +15,7 @@ from tests.support.stack.stage import TARGET, until
 pytestmark = pytest.mark.timeout(600)
 
 
-async def test_a_list_is_narrowed_and_read_by_machines(scene: Scene) -> None:
+async def test_list_can_be_filtered_and_printed_as_json(scene: Scene) -> None:
     async def names(*words: str) -> set[str]:
         said = await scene.run("list", "-o", "json", *words)
         assert said.code == 0, said.err
@@ -43,7 +43,7 @@ async def test_a_list_is_narrowed_and_read_by_machines(scene: Scene) -> None:
     assert "no Secret c5c3-clusters/no-such-cluster registers" in nowhere.err
 
 
-async def test_every_child_of_a_registration_and_of_a_database_is_named_and_no_secret(scene: Scene) -> None:
+async def test_explain_names_every_child_of_a_service_and_a_database_but_no_secret_value(scene: Scene) -> None:
     said = await scene.run("explain", "KeystoneService", f"team-b/{scene.service.name}", page="explain-service")
     assert said.code == 0, said.err
     for kind, name in (await scene.service.objects()).items():
@@ -63,7 +63,7 @@ async def test_every_child_of_a_registration_and_of_a_database_is_named_and_no_s
     assert max(map(len, lines)) <= 100, "but for the link, which has to stay whole"
 
 
-async def test_what_is_not_there_is_said_in_a_sentence(scene: Scene) -> None:
+async def test_missing_order_context_or_kubeconfig_is_reported_in_one_sentence(scene: Scene) -> None:
     said = await scene.run("explain", "KeystoneProject", "team-a/no-such-order")
     assert (said.code, said.out.count("there is no such order")) == (1, 1)
     for words in (("resync", "KeystoneProject"), ("rotate",)):
@@ -84,7 +84,7 @@ async def test_what_is_not_there_is_said_in_a_sentence(scene: Scene) -> None:
     assert (missing.code, "/no/such/file" in missing.err) == (1, True)
 
 
-async def test_a_reconciliation_is_asked_for_and_shown(scene: Scene) -> None:
+async def test_resync_causes_a_reconciliation_and_prints_the_conditions(scene: Scene) -> None:
     await scene.lost.describe()
     passes = await scene.lost.passes()
     said = await scene.run("resync", "KeystoneProject", place_of(scene.lost))
@@ -105,7 +105,7 @@ async def test_a_reconciliation_is_asked_for_and_shown(scene: Scene) -> None:
     await until(scene.lost.status, lambda status: status["lastHandledResyncAt"] == requested)
 
 
-async def test_a_service_gets_a_new_password(scene: Scene) -> None:
+async def test_rotate_gives_a_service_a_new_password(scene: Scene) -> None:
     before = set(await scene.service.passwords())
     said = await scene.run("rotate", f"team-b/{scene.service.name}")
     assert said.code == 0, said.err

@@ -20,7 +20,7 @@ from worker.cli.doctor import rights
 pytestmark = pytest.mark.timeout(600)
 
 
-async def test_a_stack_that_is_well_is_said_to_be(real_stack: Stage) -> None:
+async def test_doctor_reports_no_failure_on_a_healthy_stack(real_stack: Stage) -> None:
     order = await real_stack.order(unique("well")).place()
     try:
         await order.is_ready()
@@ -43,7 +43,7 @@ async def test_a_stack_that_is_well_is_said_to_be(real_stack: Stage) -> None:
         await order.gone()
 
 
-async def test_the_product_asks_about_itself_and_a_stranger_may_not_ask(real_stack: Stage) -> None:
+async def test_doctor_checks_the_operators_rights_only_if_the_user_may_ask_about_them(real_stack: Stage) -> None:
     began = time.time()
     said = await run(real_stack.stack, "doctor", "-o", "json", user="operator")
     real_stack.provoke(began, time.time())  # it asks for more than the product does, and is refused
@@ -60,7 +60,7 @@ async def test_the_product_asks_about_itself_and_a_stranger_may_not_ask(real_sta
     assert found(said, "not checked", "c5c3-orders-watcher")["state"] == "warn"
 
 
-async def test_a_silent_temporal_and_a_namespace_that_lacks_something(real_stack: Stage) -> None:
+async def test_doctor_reports_an_unreachable_temporal_and_an_unprepared_namespace(real_stack: Stage) -> None:
     here = real_stack.stack
     with closed_port() as address:
         said = await run(here, "doctor", "-o", "json", "--temporal-address", address)
@@ -107,7 +107,7 @@ async def lacking(address: str, attribute: str) -> str:
     return name
 
 
-def test_every_right_of_the_manifests_is_asked_about() -> None:
+def test_doctors_list_of_needed_rights_is_read_from_the_manifests() -> None:
     """The expected rights are counted independently from the files."""
     needed = rights.needed_at_home("c5c3-system")
     assert rights.Right("openstack.k-orc.cloud", "users/status", "patch") in needed

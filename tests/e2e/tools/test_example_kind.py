@@ -172,7 +172,9 @@ async def command(stage: Stage, *arguments: str) -> Any:
     return json.loads(output)
 
 
-async def test_it_is_created_listed_repaired_and_deleted(real_stack: Stage, cluster: Cluster, broker: Broker) -> None:
+async def test_example_kind_is_created_listed_repaired_and_deleted(
+    real_stack: Stage, cluster: Cluster, broker: Broker
+) -> None:
     order = Example(cluster, unique("account"))
     await order.apply()
     await order.reads(*READY)
@@ -212,7 +214,9 @@ async def test_the_old_login_works_until_its_grace_period_ends(
     await order.reads()
 
 
-async def test_a_reference_wakes_its_source_and_holds_its_target(cluster: Cluster, broker: Broker) -> None:
+async def test_referring_order_waits_for_its_parent_and_blocks_the_parents_deletion(
+    cluster: Cluster, broker: Broker
+) -> None:
     parent, child = Example(cluster, unique("parent")), Example(cluster, unique("child"))
     await child.apply(parentRef={"name": parent.name})
     await child.reads("WaitingForParent", "WaitingForAccount", "NotAllReady")

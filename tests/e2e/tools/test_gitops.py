@@ -67,7 +67,7 @@ async def test_every_kind_is_healthy_only_when_its_current_spec_is_ready(real_st
         assert health(await as_created(real_stack, resource, without_status)) == UNREPORTED, resource
 
 
-async def test_an_order_that_waits_is_refused_is_paused_or_is_deleted(real_stack: Stage, health) -> None:
+async def test_health_reflects_a_waiting_refused_paused_or_deleted_order(real_stack: Stage, health) -> None:
     async def reported(order: Placed, reason: str) -> Object | None:
         return await until(order.live, lambda live: f"'reason': '{reason}'" in str((live or {}).get("status")))
 

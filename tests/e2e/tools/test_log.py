@@ -34,7 +34,7 @@ async def test_each_effect_of_a_project_is_logged_once(real_stack: Stage, place:
     assert "ProjectReady True ProjectProvisioned, Ready True AllReady" in written
 
 
-async def test_each_effect_of_a_registration_is_logged_once(
+async def test_each_effect_of_a_keystoneservice_is_logged_once(
     real_stack: Stage, register: Callable[..., Service]
 ) -> None:
     service = register("told", catalog=catalog("public"), account=lambda name: account(f"{name}-project", "member"))

@@ -51,7 +51,7 @@ def with_auth(admin, without=(), **auth):
     return admin.cloud(auth={**kept, **auth})
 
 
-async def test_names_region_and_ca_come_from_the_cloud(admin, clean, tmp_path):
+async def test_names_region_and_ca_are_taken_from_clouds_yaml(admin, clean, tmp_path):
     secret, plane = yaml.safe_load_all(clean)
     values = {key: b64decode(value).decode() for key, value in secret["data"].items()}
     assert values == {"password": admin.password, "cacert": Path(admin.cloud()["cacert"]).read_text()}
@@ -64,7 +64,7 @@ async def test_names_region_and_ca_come_from_the_cloud(admin, clean, tmp_path):
     ]
 
 
-async def test_files_as_people_have_them_give_the_same_plane(admin, clean, tmp_path):
+async def test_common_variants_of_clouds_yaml_give_the_same_plane(admin, clean, tmp_path):
     names = ("username", "project_name", "user_domain_name", "project_domain_name")
     trust_store = tmp_path / "ca-certificates.crt"
     trust_store.write_text(Path(requests.certs.where()).read_text() + Path(admin.cloud()["cacert"]).read_text())
@@ -96,7 +96,7 @@ async def test_a_sourced_openrc_gives_the_same_plane(admin, clean, tmp_path, lin
     assert await shell.run(f". ~/openrc; c5c3-orders {' '.join(WORDS)} 2>/dev/null") == clean
 
 
-async def test_a_login_that_the_spec_cannot_express_is_printed_as_a_whole_file(real_stack, admin, tmp_path):
+async def test_login_that_the_spec_cannot_express_is_printed_as_a_whole_clouds_yaml(real_stack, admin, tmp_path):
     domain = await real_stack.keystone.create("domains", name=unique("staff"))
     try:
         async with administrator(real_stack, domain=domain["id"]) as outsider:
@@ -120,7 +120,7 @@ async def test_a_login_that_the_spec_cannot_express_is_printed_as_a_whole_file(r
         await real_stack.keystone.delete("domains", domain["id"])
 
 
-async def test_a_login_that_cannot_serve_gets_one_sentence(real_stack, admin, tmp_path):
+async def test_unusable_admin_login_is_refused_in_one_line_with_the_cause(real_stack, admin, tmp_path):
     async with administrator(real_stack, "member") as member:
         with closed_port() as address:
             causes = {
@@ -137,7 +137,7 @@ async def test_a_login_that_cannot_serve_gets_one_sentence(real_stack, admin, tm
                 assert cause in printed.err
 
 
-async def test_roles_are_looked_up_and_an_inner_interface_is_pointed_out(admin, tmp_path):
+async def test_unknown_role_is_refused_and_an_internal_interface_gets_a_warning(admin, tmp_path):
     printed = await init(admin, tmp_path, "--assign", "maps=Member", mine=admin.cloud())
     assert (printed.code, printed.out) == (1, "")
     assert "no role 'Member'. Did you mean 'member'?" in printed.err

@@ -27,7 +27,7 @@ async def test_retain_keeps_the_messages_for_the_next_order_and_delete_drops_the
 
 
 @pytest.mark.row("Q17")
-async def test_the_policy_at_the_moment_of_the_deletion_counts_also_for_a_frozen_order(bus):
+async def test_deletion_follows_the_current_policy_even_for_a_frozen_order(bus):
     dropped, kept = await asyncio.gather(bus.ready(deletionPolicy="Retain"), bus.ready())
     await bus.ground.assign()
     for order, policy in ((dropped, "Delete"), (kept, "Retain")):
@@ -39,7 +39,7 @@ async def test_the_policy_at_the_moment_of_the_deletion_counts_also_for_a_frozen
 
 
 @pytest.mark.row("Q19")
-async def test_a_deletion_at_zero_replicas_waits_and_then_leaves_nothing(bus):
+async def test_deletion_waits_while_the_broker_has_zero_replicas_and_then_leaves_nothing(bus):
     order = await bus.ready()
     await bus.edit_cluster({"spec": {"replicas": 0}})
     await order.delete()
@@ -64,7 +64,7 @@ async def test_users_that_the_operator_has_released_without_deleting_them_are_re
 
 
 @pytest.mark.row("Q19")
-async def test_without_the_plane_the_order_goes_and_the_operator_removes_its_user(bus):
+async def test_without_the_plane_the_order_is_released_and_the_operator_removes_its_user(bus):
     order = await bus.ready()
     await bus.stage.delete("management", PLANES, bus.ground.namespace, bus.ground.name)
     await order.delete()
@@ -74,7 +74,7 @@ async def test_without_the_plane_the_order_goes_and_the_operator_removes_its_use
 
 
 @pytest.mark.row("Q07")
-async def test_a_vhost_and_a_user_that_somebody_made_outlive_an_order_of_their_name(bus):
+async def test_vhost_and_user_created_by_hand_outlive_an_order_of_the_same_name(bus):
     order = bus.order()
     user, theirs = f"{order.vhost}-v1", f"{order.name}-theirs"
     for vhost in (order.vhost, theirs):
@@ -121,7 +121,7 @@ async def test_a_protected_vhost_is_reported_and_can_be_retained_instead(bus):
     await bus.api("DELETE", f"/vhosts/{order.vhost}")
 
 
-async def test_an_order_follows_its_plane_to_another_cluster_once_the_former_is_gone(bus):
+async def test_order_moves_to_the_planes_new_rabbitmq_cluster_once_the_former_is_gone(bus):
     order, here, namespace = await bus.ready(rotation={"gracePeriod": "0s"}), bus.stage.stack, bus.ground.namespace
     await rabbitmq.describe_cluster(here, namespace, "second")
     await bus.ground.patch(

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.timeout(900), needs_broker]
 
 
 @pytest.mark.row("Q13")
-async def test_a_lost_password_user_or_permission_is_followed_by_the_next_generation(bus):
+async def test_lost_password_user_or_permission_triggers_a_rotation(bus):
     order = await bus.ready(rotation={"gracePeriod": "0s"})
     for number, (kind, stem) in enumerate(
         (("Secret", "password"), ("BrokerUser", "user"), ("Permission", "permission")), 1
@@ -30,7 +30,7 @@ async def test_a_lost_password_user_or_permission_is_followed_by_the_next_genera
 
 @pytest.mark.row("Q30", "Q07")
 @pytest.mark.parametrize("lost", ["/vhosts/{vhost}", "/users/{vhost}-v1", "/permissions/{vhost}/{vhost}-v1"])
-async def test_what_the_broker_has_lost_is_declared_again_without_a_rotation(bus, lost):
+async def test_objects_lost_in_the_broker_are_declared_again_without_a_rotation(bus, lost):
     order = await bus.ready()
     url = await order.url()
     await bus.api("DELETE", lost.format(vhost=order.vhost))

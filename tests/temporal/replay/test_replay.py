@@ -66,7 +66,7 @@ async def test_a_stored_history_replays(path: Path) -> None:
 
 
 @pytest.mark.row("T06")
-def test_every_workflow_type_and_every_way_is_stored() -> None:
+def test_stored_histories_cover_every_workflow_type_and_scenario() -> None:
     types = {stored(path)[1]["workflowType"]["name"] for path in STORED}
     assert types == {workflow._Definition.must_from_class(each).name for each in WORKFLOWS}
     names = {re.sub(r"-\d+$", "", path.stem) for path in STORED}
@@ -78,7 +78,7 @@ def test_every_workflow_type_and_every_way_is_stored() -> None:
         assert f"EVENT_TYPE_{name}" in kinds
 
 
-def test_no_stored_history_names_a_machine() -> None:
+def test_no_stored_history_contains_host_names_or_local_paths() -> None:
     for path in STORED:
         assert not re.search(r"stackTrace|identity|/home/|/root/|/work/|site-packages|\d+@\w", path.read_text())
 
@@ -108,7 +108,7 @@ async def failure_of(flow: Flow, run_id: str) -> str:
 
 @pytest.mark.row("T06")
 @pytest.mark.parametrize("continued", [False, True], ids=["first run", "continued run"])
-async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: Serve, continued: bool) -> None:
+async def test_run_that_cannot_be_replayed_fails_and_is_retried_as_a_new_run(serve: Serve, continued: bool) -> None:
     """It restarts by its original retry policy, which must survive continue-as-new."""
     world = FakeWorld(f"incompatible-{continued}".lower())
     world.find = waiting("it", requeue_after=600)
@@ -140,7 +140,7 @@ async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: S
 
 
 @pytest.mark.row("T06")
-async def test_the_next_signal_opens_a_clean_run_where_no_retry_does(serve: Serve) -> None:
+async def test_next_signal_starts_a_new_run_if_the_failed_run_has_no_retry_policy(serve: Serve) -> None:
     world = FakeWorld("incompatible-unretried")
     world.find = waiting("it", requeue_after=600)
     async with serve(world) as flow:
@@ -159,6 +159,6 @@ async def test_the_next_signal_opens_a_clean_run_where_no_retry_does(serve: Serv
 
 @pytest.mark.row("T06")
 @pytest.mark.parametrize("each", WORKFLOWS)
-def test_every_workflow_asks_to_be_failed_by_a_mismatch(each: type) -> None:
+def test_every_workflow_fails_on_a_nondeterminism_error(each: type) -> None:
     """Otherwise the workflow task would be retried forever and the order would stall."""
     assert workflow._Definition.must_from_class(each).failure_exception_types == [workflow.NondeterminismError]

@@ -22,7 +22,7 @@ PACE = Pace(first_pause=0.05, longest_pause=0.2)
 
 
 @pytest.mark.row("T12")
-async def test_d7_what_happened_in_the_gap_of_a_410_is_heard(temporal_env: WorkflowEnvironment) -> None:
+async def test_changes_missed_during_an_expired_watch_are_signalled(temporal_env: WorkflowEnvironment) -> None:
     client, x, y = temporal_env.client, ref("x", "d7"), ref("y", "d7")
     signaller = TemporalSignaller(client, "nobody-polls-this")
     async with serving() as (server, cluster):

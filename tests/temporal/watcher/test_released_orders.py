@@ -33,7 +33,7 @@ class Passed(Recorder):
         return outcome
 
 
-async def test_d5_late_events_after_the_release_start_no_run(temporal_env: WorkflowEnvironment) -> None:
+async def test_late_events_after_the_release_start_no_run(temporal_env: WorkflowEnvironment) -> None:
     client, name = temporal_env.client, ref("released", "d5")
     signaller = Passed(TemporalSignaller(client, "nobody-polls-this"))
     async with serving() as (server, cluster):
@@ -54,7 +54,7 @@ async def test_d5_late_events_after_the_release_start_no_run(temporal_env: Workf
     assert last.status is not WorkflowExecutionStatus.RUNNING
 
 
-async def test_d5_an_order_released_before_the_watcher_came_has_no_run(temporal_env: WorkflowEnvironment) -> None:
+async def test_order_released_before_the_watcher_started_gets_no_run(temporal_env: WorkflowEnvironment) -> None:
     """A foreign finalizer keeps the order in every list. The watcher must ignore it."""
     client, name = temporal_env.client, ref("held", "d5")
     signaller = Passed(TemporalSignaller(client, "nobody-polls-this"))

@@ -55,14 +55,18 @@ async def test_a_missing_run_is_started_and_an_open_one_is_signalled(
     )
 
 
-async def test_an_order_may_name_its_plane_by_any_letters(temporal_env: WorkflowEnvironment) -> None:
+async def test_plane_name_with_non_ascii_characters_does_not_break_the_signal(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     """Only its run can report that the plane does not exist."""
     signaller = TemporalSignaller(temporal_env.client, QUEUE)
     for letter in "é漢😀":
         assert await signaller.send_signal(fresh(), ("openstack", letter * 60)) == "rung"
 
 
-async def test_a_run_has_no_argument_no_end_and_comes_back_after_a_failure(temporal_env: WorkflowEnvironment) -> None:
+async def test_run_starts_without_arguments_or_timeouts_and_with_unlimited_retries(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     client, ref = temporal_env.client, fresh()
     await TemporalSignaller(client, QUEUE).send_signal(ref, PLANE)
     history = await client.get_workflow_handle(ref.workflow_id).fetch_history()
@@ -86,7 +90,7 @@ async def test_a_new_order_of_the_same_name_is_served_by_the_same_id(temporal_en
     assert second.status is WorkflowExecutionStatus.RUNNING
 
 
-async def test_an_order_that_is_gone_is_signalled_and_never_started(temporal_env: WorkflowEnvironment) -> None:
+async def test_deleted_order_is_signalled_but_no_run_is_started(temporal_env: WorkflowEnvironment) -> None:
     client, ref = temporal_env.client, fresh()
     signaller = TemporalSignaller(client, QUEUE)
     assert await signaller.send_signal(ref, None) == "nobody"
@@ -96,7 +100,7 @@ async def test_an_order_that_is_gone_is_signalled_and_never_started(temporal_env
     assert await signaller.send_signal(ref, None) == "nobody"
 
 
-async def test_a_gone_order_in_my_namespace_is_not_taken_for_a_missing_temporal_namespace(temporal_env) -> None:
+async def test_missing_run_is_distinguished_from_a_missing_temporal_namespace(temporal_env) -> None:
     ref = fresh().model_copy(update={"namespace": "my-namespace"})
     assert await TemporalSignaller(temporal_env.client, QUEUE).send_signal(ref, None) == "nobody"
     elsewhere = Client(**{**temporal_env.client.config(), "namespace": "missing"})
@@ -104,7 +108,7 @@ async def test_a_gone_order_in_my_namespace_is_not_taken_for_a_missing_temporal_
         await TemporalSignaller(elsewhere, QUEUE).send_signal(ref, None)
 
 
-async def test_open_runs_are_those_of_the_kind_whatever_else_runs(temporal_env: WorkflowEnvironment) -> None:
+async def test_open_runs_lists_and_counts_only_running_workflows_of_the_kind(temporal_env: WorkflowEnvironment) -> None:
     client, home, away, ended = temporal_env.client, fresh(), fresh("edge-1"), fresh()
     signaller = TemporalSignaller(client, QUEUE)
     for ref in (home, away, ended):
@@ -127,7 +131,7 @@ async def test_open_runs_are_those_of_the_kind_whatever_else_runs(temporal_env: 
     assert await signaller.count_open_runs("KeystoneProject") == len(seen)
 
 
-async def test_a_server_that_does_not_take_it_says_whether_it_would_take_any(temporal_env: WorkflowEnvironment) -> None:
+async def test_signal_to_a_missing_temporal_namespace_raises_not_taken(temporal_env: WorkflowEnvironment) -> None:
     where = temporal_env.client.service_client.config.target_host
     nowhere = await Client.connect(where, namespace="no-such-namespace")
     with pytest.raises(NotAccepted, match="NOT_FOUND"):
@@ -136,7 +140,7 @@ async def test_a_server_that_does_not_take_it_says_whether_it_would_take_any(tem
         await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), None)
 
 
-async def test_temporal_is_never_asked_for_an_id_that_a_database_cannot_store(
+async def test_overlong_workflow_id_is_refused_without_calling_temporal(
     temporal_env: WorkflowEnvironment,
 ) -> None:
     signaller = TemporalSignaller(temporal_env.client, QUEUE)
@@ -149,7 +153,7 @@ async def test_temporal_is_never_asked_for_an_id_that_a_database_cannot_store(
         await temporal_env.client.get_workflow_handle(ref.workflow_id).describe()
 
 
-async def test_each_cancelled_or_terminated_run_is_returned_once(temporal_env: WorkflowEnvironment) -> None:
+async def test_stopped_runs_returns_each_cancelled_or_terminated_run_once(temporal_env: WorkflowEnvironment) -> None:
     world = FakeWorld("stopped-by-a-person")
     config = temporal_env.client.config()
     config["data_converter"] = pydantic_data_converter
@@ -168,7 +172,7 @@ async def test_each_cancelled_or_terminated_run_is_returned_once(temporal_env: W
             assert not await returned()
 
 
-async def test_tasks_that_no_worker_takes_are_counted(temporal_env: WorkflowEnvironment) -> None:
+async def test_queued_tasks_are_counted(temporal_env: WorkflowEnvironment) -> None:
     signaller = TemporalSignaller(temporal_env.client, "one-slow-worker")
     for _ in range(5):
         await signaller.send_signal(fresh(), PLANE)

@@ -15,7 +15,7 @@ from worker.cli.doctor.temporal import stranded
 from workflows.registry import REGISTRY
 
 
-async def test_our_runs_move_and_others_stay(temporal_env: WorkflowEnvironment) -> None:
+async def test_only_runs_of_our_orders_move_to_the_new_task_queue(temporal_env: WorkflowEnvironment) -> None:
     client = temporal_env.client
     ours, foreign = ref("queues", "ours"), ref("queues", "foreign")
     old, new = TemporalSignaller(client, "old-queue"), TemporalSignaller(client, "new-queue")

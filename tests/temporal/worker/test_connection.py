@@ -48,7 +48,9 @@ async def refusal(wanted: ConnectionSettings) -> str:
     return str(error.value)
 
 
-async def test_a_private_authority(front: Front, ca: Pair, other: Pair, tmp_path: Path) -> None:
+async def test_server_certificate_is_verified_against_a_private_ca_and_the_server_name(
+    front: Front, ca: Pair, other: Pair, tmp_path: Path
+) -> None:
     async with front.up():
         found = await connect(settings(front, ca), identity="test")
         assert (await found.count_workflows()).count >= 0
@@ -62,7 +64,7 @@ async def test_a_private_authority(front: Front, ca: Pair, other: Pair, tmp_path
         await connect(settings(elsewhere, ca, temporal_tls_server_name="temporal.example.org"), identity="test")
 
 
-async def test_a_certificate_of_the_server_that_has_expired(
+async def test_expired_server_certificate_is_reported_with_a_remedy(
     front: Front, ca: Pair, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(authority, "_YEAR", timedelta(minutes=-1))
@@ -71,19 +73,23 @@ async def test_a_certificate_of_the_server_that_has_expired(
     assert said == f"the certificate of Temporal at {front.address} has expired: renew it there"
 
 
-async def test_tls_where_there_is_none(temporal_env: WorkflowEnvironment, front: Front, ca: Pair) -> None:
+async def test_tls_to_a_plaintext_server_is_reported_with_a_remedy(
+    temporal_env: WorkflowEnvironment, front: Front, ca: Pair
+) -> None:
     wanted = settings(front, ca).model_copy(update={"temporal_address": front.target})
     assert (await refusal(wanted)).startswith(f"Temporal at {front.target} does not speak TLS: unset C5C3_TEMPORAL_TLS")
 
 
-async def test_no_tls_where_it_is_spoken(front: Front, caplog: pytest.LogCaptureFixture) -> None:
+async def test_plaintext_to_a_tls_server_logs_a_hint_to_enable_tls(
+    front: Front, caplog: pytest.LogCaptureFixture
+) -> None:
     """This looks like a server that is still starting, so the client waits and logs a hint."""
     async with front.up():
         hint = await first_hint(ConnectionSettings(temporal_address=front.address), caplog)
     assert "(if it speaks TLS, set C5C3_TEMPORAL_TLS=true)" in hint
 
 
-async def test_a_client_certificate_lets_in(
+async def test_client_certificate_is_accepted_and_its_absence_logs_a_hint(
     front: Front, ca: Pair, client: Pair, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Without a certificate this proxy closes the connection silently, so the client waits and logs a hint."""
@@ -95,7 +101,7 @@ async def test_a_client_certificate_lets_in(
     assert "(if it asks for a client certificate, check C5C3_TEMPORAL_TLS_CERT)" in hint
 
 
-async def test_a_client_certificate_that_is_missing_wrong_or_expired(
+async def test_missing_wrong_or_expired_client_certificate_is_reported_with_a_remedy(
     front: Front, ca: Pair, other: Pair, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     wrong = authority.issue(other, tmp_path, "wrong")
@@ -114,7 +120,9 @@ async def test_a_client_certificate_that_is_missing_wrong_or_expired(
             assert said.endswith("set C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY to a pair that it accepts")
 
 
-async def test_credential_files_as_saved(front: Front, ca: Pair, client: Pair, tmp_path: Path) -> None:
+async def test_credential_files_work_however_an_editor_saved_them(
+    front: Front, ca: Pair, client: Pair, tmp_path: Path
+) -> None:
     front.accepts, front.api_key = ca, KEY
     texts = {name: file.read_text() for name, file in {**pair(client), "temporal_tls_ca": ca.certificate}.items()}
     texts["temporal_api_key_file"] = f"{KEY}\n"
@@ -127,7 +135,9 @@ async def test_credential_files_as_saved(front: Front, ca: Pair, client: Pair, t
     assert set(front.shown) == {f"Bearer {KEY}"}
 
 
-async def test_files_that_are_not_what_they_are_for(front: Front, ca: Pair, other: Pair, client: Pair) -> None:
+async def test_unusable_credential_files_are_reported_before_connecting(
+    front: Front, ca: Pair, other: Pair, client: Pair
+) -> None:
     """Reported before connecting. No proxy is running."""
     mixed = {"temporal_tls_cert": client.certificate, "temporal_tls_key": other.key}
     assert (await refusal(settings(front, ca, **mixed))).endswith(
@@ -143,7 +153,7 @@ async def test_files_that_are_not_what_they_are_for(front: Front, ca: Pair, othe
     assert (await refusal(wanted)).endswith("(No such file or directory): mount the Secret with it")
 
 
-async def test_an_api_key_arrives_and_a_wrong_one_is_told(
+async def test_api_key_is_sent_and_a_wrong_key_is_reported(
     front: Front, ca: Pair, temporal_env: WorkflowEnvironment
 ) -> None:
     front.api_key = KEY
@@ -163,7 +173,7 @@ async def test_an_api_key_arrives_and_a_wrong_one_is_told(
         )
 
 
-async def test_a_running_worker_is_given_what_was_rotated(
+async def test_running_worker_picks_up_a_rotated_key_and_certificate(
     front: Front, ca: Pair, other: Pair, client: Pair, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its next step is taken with the new key, and the one after with the new certificate."""

@@ -57,14 +57,14 @@ async def test_a_worker_that_polls_is_ready(temporal_env: WorkflowEnvironment, m
     assert await proof.why_not_ready() == "the worker is not running"
 
 
-async def test_somebody_elses_polls_prove_nothing(temporal_env: WorkflowEnvironment) -> None:
+async def test_polls_of_another_worker_do_not_make_this_worker_ready(temporal_env: WorkflowEnvironment) -> None:
     async with polling(temporal_env) as (client, worker):
         await becomes(health.Polling(worker, client.identity), ready=True)
         proof = health.Polling(worker, "worker@elsewhere")
         assert "has not seen this worker poll for workflow tasks" in await proof.why_not_ready()
 
 
-async def test_half_a_worker_is_not_ready(temporal_env: WorkflowEnvironment) -> None:
+async def test_worker_that_polls_no_activity_tasks_is_not_ready(temporal_env: WorkflowEnvironment) -> None:
     client = await connect(settings_for(temporal_env), identity="worker@half")
     async with Worker(client, task_queue="half", workflows=[Toy]) as worker:
         proof = health.Polling(worker, client.identity)
@@ -75,14 +75,16 @@ async def test_half_a_worker_is_not_ready(temporal_env: WorkflowEnvironment) -> 
     assert why == "Temporal has not seen this worker poll for activity tasks on half lately"
 
 
-async def test_old_polls_prove_nothing(temporal_env: WorkflowEnvironment, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_worker_without_recent_polls_is_not_ready(
+    temporal_env: WorkflowEnvironment, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async with polling(temporal_env) as (client, worker):
         await becomes(health.Polling(worker, client.identity), ready=True)
         monkeypatch.setattr(health, "RECENT", -health.RECENT)
         assert "lately" in await health.Polling(worker, client.identity).why_not_ready()
 
 
-async def test_a_server_that_went_away(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_worker_is_not_ready_after_the_server_stops(monkeypatch: pytest.MonkeyPatch) -> None:
     async with await WorkflowEnvironment.start_local(
         dev_server_existing_path=temporal_program(),
         dev_server_log_level="error",
@@ -99,7 +101,7 @@ async def test_a_server_that_went_away(monkeypatch: pytest.MonkeyPatch) -> None:
     await asyncio.wait([running])
 
 
-async def test_pollers_of_every_partition_count() -> None:
+async def test_readiness_counts_pollers_on_every_task_queue_partition() -> None:
     """Each replica has one poll of each type, and the first partition lists fewer than half of them."""
     flags = [f"--dynamic-config-value=matching.numTaskqueue{each}Partitions=4" for each in ("Read", "Write")]
     env = await WorkflowEnvironment.start_local(
@@ -126,7 +128,7 @@ async def test_pollers_of_every_partition_count() -> None:
             task.cancel()
 
 
-async def test_the_answer_is_kept_for_a_moment(temporal_env: WorkflowEnvironment) -> None:
+async def test_readiness_result_is_cached_briefly(temporal_env: WorkflowEnvironment) -> None:
     async with polling(temporal_env) as (client, worker):
         proof = health.Polling(worker, client.identity)
         await becomes(proof, ready=True)
@@ -136,7 +138,7 @@ async def test_the_answer_is_kept_for_a_moment(temporal_env: WorkflowEnvironment
 
 
 @pytest.mark.row("O05")
-async def test_the_three_paths(told: Told) -> None:
+async def test_healthz_readyz_and_metrics_endpoints_respond(told: Told) -> None:
     why = "starting"
 
     async def why_not_ready() -> str:

@@ -77,7 +77,9 @@ async def proxy(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Proxy]:
         ("a.test:6443,192.0.2.0/99,.", "a.test:6443", "a.test 192.0.2.1"),
     ],
 )
-def test_no_proxy(no_proxy: str, direct: str, proxied: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_proxy_variable_selects_the_hosts_that_are_reached_directly(
+    no_proxy: str, direct: str, proxied: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("https_proxy", "proxy.test:3128")
     monkeypatch.setenv("NO_PROXY", no_proxy)
     expected = dict.fromkeys(direct.split()) | dict.fromkeys(proxied.split(), URL("http://proxy.test:3128"))
@@ -91,7 +93,7 @@ def test_an_unusable_proxy_is_named_without_its_password(value: str, monkeypatch
         proxies.for_server(URL("https://a.test"))
 
 
-async def test_an_api_server_behind_a_proxy(proxy: Proxy, tmp_path: Path) -> None:
+async def test_api_server_is_reached_through_the_proxy(proxy: Proxy, tmp_path: Path) -> None:
     with serving(tmp_path, "api.test") as server:
         server.says("GET /version", 200, {"gitVersion": "v1"})
         content = config(server, {"server": "https://api.test:6443"})
@@ -104,7 +106,7 @@ async def test_an_api_server_behind_a_proxy(proxy: Proxy, tmp_path: Path) -> Non
     assert "Bearer" not in proxy.requests[-1]
 
 
-async def test_temporal_behind_a_proxy(temporal_env: WorkflowEnvironment, proxy: Proxy) -> None:
+async def test_temporal_is_reached_through_the_proxy(temporal_env: WorkflowEnvironment, proxy: Proxy) -> None:
     settings = ConnectionSettings(temporal_address="temporal.test:7233")
     with pytest.raises(TemporalUnusable, match=rf"through the proxy {proxy.address} .*\(the proxy answered 502\)"):
         await connect(settings, identity="test", wait=False)

@@ -57,7 +57,9 @@ class Steps:
 
 
 @pytest.mark.row("O01")
-async def test_passes_are_measured_by_how_they_ended(temporal_env: WorkflowEnvironment, told: Told) -> None:
+async def test_reconciliations_are_measured_by_result_and_replays_are_not_measured(
+    temporal_env: WorkflowEnvironment, told: Told
+) -> None:
     def measured() -> Counter[str]:
         return Counter({
             sample.labels["result"]: int(sample.value)

@@ -76,7 +76,7 @@ async def crowd(
                 each.cancel()
 
 
-async def test_a_silent_cluster_occupies_only_its_share(temporal_env: WorkflowEnvironment) -> None:
+async def test_unresponsive_cluster_occupies_only_its_share_of_the_slots(temporal_env: WorkflowEnvironment) -> None:
     async with mute() as (server, url):
         cluster = client(url, "edge-1")
 
@@ -90,7 +90,7 @@ async def test_a_silent_cluster_occupies_only_its_share(temporal_env: WorkflowEn
 
 
 @pytest.mark.parametrize("delay", [0, 10], ids=["healthy", "slow"])
-async def test_openbao_turns_orders_away_only_while_it_is_slow(
+async def test_requests_to_openbao_are_limited_only_while_it_is_slow(
     temporal_env: WorkflowEnvironment, tmp_path: Path, delay: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if not delay:
@@ -110,7 +110,9 @@ async def test_openbao_turns_orders_away_only_while_it_is_slow(
             server.delay = 0
 
 
-async def test_few_activities_wait_for_a_controller_that_keeps_timing_out(temporal_env: WorkflowEnvironment) -> None:
+async def test_slots_that_wait_for_a_controller_are_limited_once_it_keeps_timing_out(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     async def wait() -> bool:
         for _ in range(SHARE):
             await slots.wait_for("K-ORC", asyncio.Event(), 0)
@@ -120,7 +122,9 @@ async def test_few_activities_wait_for_a_controller_that_keeps_timing_out(tempor
         assert set(results) == {False}
 
 
-async def test_steps_that_wait_for_silent_controllers_leave_the_window(temporal_env: WorkflowEnvironment) -> None:
+async def test_steps_waiting_for_an_unresponsive_controller_do_not_block_other_steps(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     stuck = iter(range(SLOTS - 1))
 
     async def wait() -> bool:
@@ -131,7 +135,7 @@ async def test_steps_that_wait_for_silent_controllers_leave_the_window(temporal_
         assert set(results) == {True}
 
 
-async def test_a_burst_of_steps_stays_within_the_window(temporal_env: WorkflowEnvironment) -> None:
+async def test_burst_of_steps_stays_within_the_concurrency_window(temporal_env: WorkflowEnvironment) -> None:
     running, full = 0, asyncio.Event()
 
     async def work() -> int:
@@ -148,7 +152,9 @@ async def test_a_burst_of_steps_stays_within_the_window(temporal_env: WorkflowEn
         assert set(results) <= set(range(1, SHARE + 1))
 
 
-async def test_only_admissions_and_finishing_activities_pass_a_full_window(temporal_env: WorkflowEnvironment) -> None:
+async def test_only_admit_and_finishing_activities_bypass_a_full_concurrency_window(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     begun, go_on = asyncio.Queue[None](), asyncio.Event()
 
     @activity.defn(name="use")
@@ -178,7 +184,7 @@ async def test_only_admissions_and_finishing_activities_pass_a_full_window(tempo
         await first.result()
 
 
-async def test_the_free_slots_are_reported_beside_those_of_workflows(temporal_env: WorkflowEnvironment) -> None:
+async def test_free_activity_slots_are_reported_beside_free_workflow_slots(temporal_env: WorkflowEnvironment) -> None:
     metrics = CoreMetrics()
     runtime = Runtime(telemetry=TelemetryConfig(metrics=metrics.config))
     measured = await Client.connect(temporal_env.client.service_client.config.target_host, runtime=runtime)

@@ -52,14 +52,16 @@ def log(lines: io.StringIO) -> logging.Logger:
     return logger
 
 
-def test_a_line_outside_of_everything(log: logging.Logger, lines: io.StringIO) -> None:
+def test_log_line_outside_a_step_has_time_level_logger_message_and_extras(
+    log: logging.Logger, lines: io.StringIO
+) -> None:
     log.info("rung %s", "a/b", extra={"order": "KeystoneProject:a/b"})
     said = json.loads(lines.getvalue())
     assert said.pop("time").endswith("Z")
     assert said == {"level": "INFO", "logger": log.name, "message": "rung a/b", "order": "KeystoneProject:a/b"}
 
 
-def test_an_error_is_still_one_line(log: logging.Logger, lines: io.StringIO) -> None:
+def test_exception_is_logged_as_one_json_line(log: logging.Logger, lines: io.StringIO) -> None:
     try:
         raise ValueError("broken")
     except ValueError:
@@ -68,7 +70,9 @@ def test_an_error_is_still_one_line(log: logging.Logger, lines: io.StringIO) -> 
     assert "ValueError: broken" in json.loads(lines.getvalue())["exc_info"]
 
 
-async def test_a_line_within_a_step(log: logging.Logger, lines: io.StringIO, told: Told) -> None:
+async def test_log_line_within_a_step_has_workflow_activity_and_trace_ids(
+    log: logging.Logger, lines: io.StringIO, told: Told
+) -> None:
     @activity.defn
     async def touch() -> None:
         with trace.get_tracer("test").start_as_current_span("touch"):
@@ -85,7 +89,7 @@ async def test_a_line_within_a_step(log: logging.Logger, lines: io.StringIO, tol
     assert (said["trace_id"], said["span_id"]) == (f"{span.context.trace_id:032x}", f"{span.context.span_id:016x}")
 
 
-async def test_what_a_step_raises_on_purpose_is_a_sentence(log: logging.Logger, lines: io.StringIO) -> None:
+async def test_expected_step_error_is_logged_without_a_stack_trace(log: logging.Logger, lines: io.StringIO) -> None:
     @activity.defn
     async def touch() -> None:
         for error in (ApplicationError("reading it: 503", type="ServiceUnavailable"), KeyError("a defect")):
@@ -118,7 +122,7 @@ for _ in range(10):
 """
 
 
-async def test_what_temporals_core_complains_of_is_a_line_like_any_other_and_one() -> None:
+async def test_repeated_warnings_of_temporals_core_become_one_json_line() -> None:
     """Provokes ten warnings about a full buffer.
 
     It needs its own process, because the first runtime sets the log target.
@@ -134,7 +138,7 @@ async def test_what_temporals_core_complains_of_is_a_line_like_any_other_and_one
     assert said.keys() == {"time", "level", "logger", "message"}
 
 
-async def test_temporals_own_metrics_are_in_seconds_at_the_same_place(
+async def test_temporals_metrics_are_served_with_ours_and_in_seconds(
     temporal_env: WorkflowEnvironment, told: Told
 ) -> None:
     await connect(settings_for(temporal_env), identity="metrics", runtime=told.telemetry.runtime)
@@ -146,7 +150,7 @@ async def test_temporals_own_metrics_are_in_seconds_at_the_same_place(
     assert "otel_scope" not in told.text()
 
 
-def test_what_is_measured_counts_for_the_labels_that_it_was_measured_with() -> None:
+def test_core_metrics_keep_each_value_under_its_own_labels() -> None:
     core = CoreMetrics()
     runtime = Runtime(telemetry=TelemetryConfig(metrics=core.config))  # serves while it is referenced
     calls, size = runtime.metric_meter.create_counter("calls"), runtime.metric_meter.create_gauge("size")
@@ -161,7 +165,7 @@ def test_what_is_measured_counts_for_the_labels_that_it_was_measured_with() -> N
         assert {sample.labels["kind"]: sample.value for sample in families[name].samples} == expected
 
 
-def test_which_version_runs_is_said(told: Told) -> None:
+def test_build_info_metric_has_the_program_and_its_version(told: Told) -> None:
     families = {family.name: family for family in text_string_to_metric_families(told.text())}
     (sample,) = families["c5c3_build_info"].samples
     assert sample.labels == {"program": "tests", "version": version(), "build_id": version()}
@@ -201,7 +205,7 @@ def one_retry(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("opentelemetry.exporter.otlp.common.http._OTLPHTTPClient._compute_backoff", lambda *_: 0)
 
 
-def test_without_a_collector_spans_have_ids_and_cost_nothing_more(one_retry) -> None:
+def test_without_a_collector_spans_have_ids_but_are_not_recorded(one_retry) -> None:
     with providers.tracer_provider(None, Resource.create({})).get_tracer("test").start_as_current_span("ring") as span:
         assert span.get_span_context().is_valid
         assert not span.is_recording()
@@ -212,7 +216,7 @@ def test_without_a_collector_spans_have_ids_and_cost_nothing_more(one_retry) -> 
         mine.shutdown()
 
 
-def test_a_silent_collector_holds_nobody_up(caplog, monkeypatch) -> None:
+def test_unresponsive_collector_blocks_neither_spans_nor_shutdown(caplog, monkeypatch) -> None:
     """A span ends without waiting for its export, and a shutdown gives the export up."""
     monkeypatch.setattr(spans, "_SECONDS", 0.2)
     with socket.create_server(("127.0.0.1", 0)) as silent:
@@ -225,7 +229,7 @@ def test_a_silent_collector_holds_nobody_up(caplog, monkeypatch) -> None:
     assert lost.thread != threading.get_ident()
 
 
-def test_a_collector_that_is_not_there_costs_one_line(caplog, one_retry) -> None:
+def test_collector_outage_is_logged_once_at_its_start_and_once_at_its_end(caplog, one_retry) -> None:
     """And one when it is back: nothing in between, however many batches were lost."""
     port = free_port()
     provider = providers.tracer_provider(f"http://127.0.0.1:{port}", Resource.create({}))
@@ -250,6 +254,6 @@ def test_a_collector_that_is_not_there_costs_one_line(caplog, one_retry) -> None
     assert (lost.levelname, back.levelname) == ("WARNING", "WARNING")
 
 
-def test_a_collector_with_a_path_is_taken_as_it_is() -> None:
+def test_traces_path_is_appended_only_to_a_collector_url_without_a_path() -> None:
     assert spans.traces_url("http://c:4318/") == "http://c:4318/v1/traces"
     assert spans.traces_url("https://c/otlp/v1/traces") == "https://c/otlp/v1/traces"

@@ -27,7 +27,9 @@ async def test_connects_and_finds_the_search_attributes(temporal_env: WorkflowEn
     await check_search_attributes(client)
 
 
-async def test_a_namespace_that_is_not_there(temporal_env: WorkflowEnvironment) -> None:
+async def test_missing_namespace_and_search_attributes_are_reported_with_working_commands(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     with pytest.raises(TemporalUnusable, match="has no namespace 'nowhere'") as error:
         await connect(settings_for(temporal_env, "nowhere"), identity="test")
     await _run(str(error.value).split("`")[1])
@@ -38,7 +40,7 @@ async def test_a_namespace_that_is_not_there(temporal_env: WorkflowEnvironment) 
     await check_search_attributes(client)
 
 
-async def test_a_search_attribute_of_another_type(temporal_env: WorkflowEnvironment) -> None:
+async def test_search_attribute_of_the_wrong_type_is_reported(temporal_env: WorkflowEnvironment) -> None:
     where = f"--address {temporal_env.client.service_client.config.target_host} --namespace other"
     await _run(f"temporal operator namespace create {where}")
     await _run(f"temporal operator search-attribute create {where} --name OrderReady --type Int")
@@ -47,13 +49,13 @@ async def test_a_search_attribute_of_another_type(temporal_env: WorkflowEnvironm
         await check_search_attributes(client)
 
 
-async def test_waits_for_a_server_and_says_so(caplog: pytest.LogCaptureFixture) -> None:
+async def test_waiting_for_an_unreachable_server_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING):
         hint = await first_hint(ConnectionSettings(temporal_address="127.0.0.1:9"), caplog)
     assert "waiting for Temporal at 127.0.0.1:9, retrying in 1 s" in hint
 
 
-async def test_the_cause_of_a_failed_connection_is_in_words() -> None:
+async def test_failed_connection_is_reported_with_a_readable_cause() -> None:
     async def cause(listener: socket.socket) -> str:
         settings = ConnectionSettings(temporal_address=f"127.0.0.1:{listener.getsockname()[1]}")
         with pytest.raises(TemporalUnusable) as error:

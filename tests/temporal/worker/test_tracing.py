@@ -74,7 +74,7 @@ def requests_in(told: Told, step: ReadableSpan) -> list[ReadableSpan]:
     return [s for s in told.exporter.get_finished_spans() if s.parent and s.parent.span_id == step.context.span_id]
 
 
-async def test_each_reconciliation_belongs_to_the_signal_that_caused_it(
+async def test_each_reconciliation_is_in_the_trace_of_the_signal_that_caused_it(
     temporal_env: WorkflowEnvironment, told: Told
 ) -> None:
     order = f"KeystoneProject:team-a/{uuid.uuid4().hex[:8]}@edge-1"
@@ -101,7 +101,7 @@ async def test_each_reconciliation_belongs_to_the_signal_that_caused_it(
     }  # fmt: skip
 
 
-async def test_a_signal_from_outside_starts_a_trace_of_its_own(temporal_env: WorkflowEnvironment, told: Told) -> None:
+async def test_signal_without_a_trace_header_starts_a_new_trace(temporal_env: WorkflowEnvironment, told: Told) -> None:
     order = f"KeystoneProject:team-a/{uuid.uuid4().hex[:8]}"
     async with serving(temporal_env, Steps()) as (client, queue):
         handle, signal_trace = await send_signal(client, queue, order, 2)
@@ -148,7 +148,7 @@ async def test_a_reconciliation_long_after_the_signal_is_a_trace_of_its_own(
     assert traces[1] == traces[2] != signal_trace
 
 
-def test_a_late_attempt_is_a_root_linked_to_its_signal() -> None:
+def test_late_attempt_is_a_root_span_linked_to_its_signal() -> None:
     payload = PayloadConverter.default.to_payload(f"00-{1:032x}-{2:016x}-01")
     signal_context = tracing._context({HEADER: payload})
     info = ActivityEnvironment.default_info()
@@ -161,7 +161,7 @@ def test_a_late_attempt_is_a_root_linked_to_its_signal() -> None:
     assert tracing._parent_and_links(late, tracing._context({})) == ({}, [])
 
 
-def test_a_header_that_cannot_be_read_is_no_header() -> None:
+def test_unreadable_trace_header_is_ignored() -> None:
     for payload in (Payload(), Payload(data=b"{"), PayloadConverter.default.to_payload("nonsense")):
         context = tracing._context({HEADER: payload})
         assert not trace.get_current_span(context).get_span_context().is_valid

@@ -75,7 +75,9 @@ def world_in(state: str) -> FakeWorld:
     [("ready", 0), ("ready-on-target", 150), ("no-plane", 500), ("paused", 500), ("waits-on-target", 500),
      ("openbao-sealed", 500), ("collides", 500), ("refused", 500), ("fails", 500), ("deletion-fails", 500)],
 )  # fmt: skip
-async def test_actions_in_the_day_after_the_first_status(metered: Metered, state: str, most: int) -> None:
+async def test_billable_actions_per_day_stay_within_the_budget_of_each_state(
+    metered: Metered, state: str, most: int
+) -> None:
     (env, port), world = metered, world_in(state)
     async with serving(env, world) as flow:
         await flow.send_signal()

@@ -24,7 +24,7 @@ async def reconciled(flow: Flow, **annotations: str) -> None:
     await flow.idle(before + 1)
 
 
-async def test_each_new_value_is_one_resync_even_if_the_status_drops_it(serve: Serve) -> None:
+async def test_each_new_resync_annotation_causes_one_resync_even_if_the_status_loses_it(serve: Serve) -> None:
     world = FakeWorld("annotated")
     manual: list[bool] = []
 
@@ -45,7 +45,7 @@ async def test_each_new_value_is_one_resync_even_if_the_status_drops_it(serve: S
 
 
 @pytest.mark.parametrize("annotation", ["c5c3.io/rotate", "c5c3.io/rotate-now"])
-async def test_only_the_name_of_the_live_credential_rotates(serve: Serve, annotation: str) -> None:
+async def test_rotate_annotation_works_only_if_it_names_the_live_credential(serve: Serve, annotation: str) -> None:
     world = CredentialWorld("named")
     world.at_rest = True
     async with serve(world) as flow:
@@ -57,7 +57,7 @@ async def test_only_the_name_of_the_live_credential_rotates(serve: Serve, annota
 
 
 @pytest.mark.parametrize("halt", ["paused", "frozen"])
-async def test_a_request_waits_until_the_order_is_served_again(serve: Serve, halt: str) -> None:
+async def test_rotation_request_waits_until_the_order_is_neither_frozen_nor_paused(serve: Serve, halt: str) -> None:
     world = UserWorld(halt)
     request = {"c5c3.io/rotate": "uid-1/1", RESYNC: "now"}
     async with serve(world) as flow:
@@ -72,7 +72,7 @@ async def test_a_request_waits_until_the_order_is_served_again(serve: Serve, hal
         assert world.generation == 2
 
 
-async def test_a_request_that_cannot_be_recorded_is_reported_and_repeated(serve: Serve) -> None:
+async def test_rotation_request_that_cannot_be_recorded_is_reported_and_retried(serve: Serve) -> None:
     world = UserWorld("unrecorded")
 
     async def refuse() -> None:

@@ -24,7 +24,7 @@ CAUSES: dict[str, Remains | Exception] = {
 
 
 @pytest.mark.parametrize("cause", CAUSES)
-async def test_a_lifted_hold_is_no_longer_reported(serve: Serve, cause: str) -> None:
+async def test_deletion_hold_is_no_longer_reported_once_it_is_lifted(serve: Serve, cause: str) -> None:
     world = FakeWorld(f"lifted-{cause}")
     world.remove = Remains(held=(HELD,))
     async with serve(world) as flow:

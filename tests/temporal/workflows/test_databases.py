@@ -16,7 +16,7 @@ from workflows.reconcile.payloads import Remains
 
 
 @pytest.mark.row("M27")
-async def test_a_new_order_runs_every_step_and_then_waits_for_a_signal_alone(serve: Serve) -> None:
+async def test_new_order_runs_every_step_and_then_waits_without_polling(serve: Serve) -> None:
     world = DatabaseWorld("one-step")
     world.order(finalized=False)
     async with serve(world) as flow:
@@ -33,7 +33,7 @@ async def test_a_new_order_runs_every_step_and_then_waits_for_a_signal_alone(ser
 
 
 @pytest.mark.row("M27")
-async def test_one_on_a_target_cluster_looks_again_every_ten_minutes(serve: Serve) -> None:
+async def test_order_on_a_target_cluster_is_polled_every_ten_minutes(serve: Serve) -> None:
     world = DatabaseWorld("far", cluster="edge-1")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -44,7 +44,7 @@ async def test_one_on_a_target_cluster_looks_again_every_ten_minutes(serve: Serv
         await until(lambda: world.looks == 1)
 
 
-async def test_what_is_not_provisioned_is_not_delivered_and_keeps_what_was(serve: Serve) -> None:
+async def test_unprovisioned_database_skips_delivery_and_keeps_its_status_fields(serve: Serve) -> None:
     world = DatabaseWorld("skipped")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -60,7 +60,7 @@ async def test_what_is_not_provisioned_is_not_delivered_and_keeps_what_was(serve
         assert [wait.every for wait in await flow.waits()][-1] == 600
 
 
-async def test_an_error_of_openbao_reads_as_such_and_a_reconciliation_follows_after_a_pause(serve: Serve) -> None:
+async def test_openbao_error_has_its_own_reason_and_is_retried_after_a_pause(serve: Serve) -> None:
     world = DatabaseWorld("refused")
     async with serve(world) as flow:
         world.database = OpenBaoError("OpenBao answered 403 to GET database/mariadb/roles/x: permission denied", 403)
@@ -75,7 +75,7 @@ async def test_an_error_of_openbao_reads_as_such_and_a_reconciliation_follows_af
 
 
 @pytest.mark.row("M31")
-async def test_an_error_that_no_condition_is_for_is_in_ready_and_the_conditions_keep_what_they_said(
+async def test_other_errors_appear_on_ready_and_leave_the_other_conditions_unchanged(
     serve: Serve,
 ) -> None:
     world = DatabaseWorld("unsaid")
@@ -99,7 +99,7 @@ async def test_an_error_that_no_condition_is_for_is_in_ready_and_the_conditions_
 
 @pytest.mark.row("M29")
 @pytest.mark.parametrize("openbao", [True, False])
-async def test_the_roles_name_is_in_status_although_the_step_failed_after_it(serve, openbao, monkeypatch) -> None:
+async def test_role_name_is_in_the_status_although_the_step_failed_later(serve, openbao, monkeypatch) -> None:
     monkeypatch.setattr(payloads, "RETRY", payloads.ONCE)
     world = DatabaseWorld("named")
     error = OpenBaoError("no answer") if openbao else ClusterError("applying Database", 403, "Forbidden", "no right")
@@ -117,7 +117,7 @@ async def test_the_roles_name_is_in_status_although_the_step_failed_after_it(ser
         assert world.count("report") == writes, "and saying the same again costs nothing"
 
 
-async def test_an_error_of_the_delivery_is_the_deliverys_alone(serve: Serve) -> None:
+async def test_delivery_error_affects_only_the_delivery_condition(serve: Serve) -> None:
     world = DatabaseWorld("undelivered")
     world.parcel = ClusterError("applying Secret team-a/undelivered-credentials", 403, "Forbidden", "no right")
     async with serve(world) as flow:
@@ -131,7 +131,7 @@ async def test_an_error_of_the_delivery_is_the_deliverys_alone(serve: Serve) -> 
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
-async def test_a_deletion_that_openbao_holds_says_so_in_ready(serve: Serve) -> None:
+async def test_openbao_error_during_deletion_is_reported_on_ready(serve: Serve) -> None:
     world = DatabaseWorld("held")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -148,7 +148,7 @@ async def test_a_deletion_that_openbao_holds_says_so_in_ready(serve: Serve) -> N
         assert world.live is None
 
 
-async def test_an_order_at_rest_is_reconciled_when_a_condition_expires(serve: Serve) -> None:
+async def test_idle_order_is_reconciled_when_a_condition_expires(serve: Serve) -> None:
     world = DatabaseWorld("expires")
     async with serve(world) as flow:
         world.database = there().model_copy(update={"until": datetime.now(UTC) + timedelta(hours=3)})
@@ -164,7 +164,7 @@ async def test_an_order_at_rest_is_reconciled_when_a_condition_expires(serve: Se
         await until(lambda: world.reasons[0] == reasons.REFRESH_OVERDUE)
 
 
-async def test_after_three_retries_the_watchers_probe_of_openbao_takes_over(serve: Serve) -> None:
+async def test_openbao_error_is_retried_three_times_and_then_only_every_half_hour(serve: Serve) -> None:
     world = DatabaseWorld("probed")
     world.database = OpenBaoError("OpenBao answered 403", 403)
     async with serve(world) as flow:

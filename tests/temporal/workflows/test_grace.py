@@ -24,7 +24,7 @@ async def ready(flow: Flow) -> None:
 
 
 @pytest.mark.parametrize("error", ERRORS, ids=str)
-async def test_a_short_error_is_never_reported(serve: Serve, error: Exception) -> None:
+async def test_brief_step_error_does_not_make_a_ready_order_unready(serve: Serve, error: Exception) -> None:
     world = DatabaseWorld("short-error")
     async with serve(world) as flow:
         await ready(flow)
@@ -51,7 +51,7 @@ async def test_a_lasting_error_is_reported_within_thirty_seconds(serve: Serve, s
         assert sum(wait.every for wait in await flow.waits() if wait.every < 10) <= 25
 
 
-async def test_a_revoked_credential_gets_no_grace(serve: Serve) -> None:
+async def test_order_with_a_revoked_credential_becomes_unready_at_once(serve: Serve) -> None:
     world = DatabaseWorld("revoked")
 
     async def repair_fails() -> None:
@@ -64,7 +64,7 @@ async def test_a_revoked_credential_gets_no_grace(serve: Serve) -> None:
         assert world.condition("Ready")["status"] == "False"
 
 
-async def test_an_expired_credential_gets_no_grace(serve: Serve) -> None:
+async def test_order_with_an_expired_credential_reports_a_step_error_at_once(serve: Serve) -> None:
     world = DatabaseWorld("expired")
     world.database = there().model_copy(update={"until": datetime.now(UTC) + timedelta(hours=1)})
     async with serve(world) as flow:

@@ -9,7 +9,7 @@ from tests.temporal.workflows.test_annotations import RESYNC, reconciled
 from workflows.reconcile.question import Inspected, Inspecting
 
 
-async def test_only_a_resync_asks_and_the_update_returns_its_answer(serve: Serve) -> None:
+async def test_only_a_resync_inspects_keystone_and_the_update_returns_the_result(serve: Serve) -> None:
     world = FakeWorld("asked")
     world.at_rest = True
     world.inspect = slow_answer("DisabledInKeystone")
@@ -22,7 +22,7 @@ async def test_only_a_resync_asks_and_the_update_returns_its_answer(serve: Serve
     assert world.condition("ProjectReady")["reason"] == "DisabledInKeystone"
 
 
-async def test_a_resync_that_has_to_wait_is_kept_and_is_not_handled_before_its_answer(serve: Serve) -> None:
+async def test_postponed_resync_stays_pending_until_the_inspection_has_its_result(serve: Serve) -> None:
     def postponed(request: Inspecting) -> Inspected:
         return Inspected(verdicts=request.verdicts, question=request.question)
 
@@ -38,7 +38,7 @@ async def test_a_resync_that_has_to_wait_is_kept_and_is_not_handled_before_its_a
     assert (world.live or {})["status"]["lastHandledResyncAt"] == "first"
 
 
-async def test_a_frozen_order_does_not_ask(serve: Serve) -> None:
+async def test_frozen_order_does_not_inspect_keystone(serve: Serve) -> None:
     world = FakeWorld("frozen-unasked")
     world.plane(assigned=False)
     async with serve(world) as flow:
@@ -47,7 +47,7 @@ async def test_a_frozen_order_does_not_ask(serve: Serve) -> None:
     assert world.count("ask_keystone") == 0
 
 
-async def test_a_rotation_does_not_ask(serve: Serve) -> None:
+async def test_rotation_does_not_inspect_keystone(serve: Serve) -> None:
     world = CredentialWorld("rotated-unasked")
     async with serve(world) as flow:
         await reconciled(flow)

@@ -8,7 +8,7 @@ from temporalio.testing import WorkflowEnvironment
 from tests.support.flows.lockouts import lockout_run
 
 
-async def test_a_run_repeats_until_it_is_done_and_loses_no_signal(clock_env: WorkflowEnvironment) -> None:
+async def test_lockout_run_repeats_until_it_is_done_and_loses_no_signal(clock_env: WorkflowEnvironment) -> None:
     history = await lockout_run(clock_env.client)
     types = [event.event_type for event in history.events]
     assert types.count(EventType.EVENT_TYPE_ACTIVITY_TASK_COMPLETED) == 3

@@ -42,7 +42,7 @@ async def test_a_new_order_runs_its_step_as_an_activity(serve: Serve) -> None:
         assert len(await flow.events()) <= 24
 
 
-async def test_a_new_order_that_moved_before_its_report_is_read_again(serve: Serve) -> None:
+async def test_new_order_edited_before_its_status_is_written_is_read_again(serve: Serve) -> None:
     world = FakeWorld("moved-in-admit")
     world.order(finalized=False)
 
@@ -75,7 +75,7 @@ async def test_a_reconciliation_that_changes_nothing_costs_at_most_16_events(ser
         assert world.count("report") == 1, "an equal status is not written again"
 
 
-async def test_an_order_that_is_ready_and_stays_so_is_a_reconciliation_of_one_step(serve: Serve) -> None:
+async def test_unchanged_ready_order_is_reconciled_with_a_single_activity(serve: Serve) -> None:
     world = FakeWorld("at-rest-still")
     world.at_rest = True
     async with serve(world) as flow:
@@ -88,7 +88,7 @@ async def test_an_order_that_is_ready_and_stays_so_is_a_reconciliation_of_one_st
         assert len(await flow.events()) - before <= 10
 
 
-async def test_a_status_that_somebody_wiped_is_written_again(serve: Serve) -> None:
+async def test_wiped_status_is_written_again(serve: Serve) -> None:
     world = FakeWorld("wiped")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -100,7 +100,7 @@ async def test_a_status_that_somebody_wiped_is_written_again(serve: Serve) -> No
         assert world.condition("Ready")["status"] == "True"
 
 
-async def test_a_converged_order_at_home_waits_for_a_signal_alone(serve: Serve) -> None:
+async def test_ready_order_on_the_management_cluster_never_polls(serve: Serve) -> None:
     world = FakeWorld("at-rest")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -112,7 +112,7 @@ async def test_a_converged_order_at_home_waits_for_a_signal_alone(serve: Serve) 
         assert (await flow.describe()).next_look_seconds is None
 
 
-async def test_search_attributes_and_details_say_what_an_order_waits_for(serve: Serve) -> None:
+async def test_search_attributes_and_details_show_what_an_order_waits_for(serve: Serve) -> None:
     world = FakeWorld("searched", cluster="edge-1")
     world.find = waiting("K-ORC is creating it")
     async with serve(world) as flow:
@@ -144,7 +144,7 @@ async def test_search_attributes_and_details_say_what_an_order_waits_for(serve: 
         assert len(ours) == 2, "an event only when a value changed"
 
 
-async def test_texts_of_any_length_and_script_are_taken_by_the_server(serve: Serve) -> None:
+async def test_long_multibyte_texts_do_not_exceed_temporals_limits(serve: Serve) -> None:
     """Unbounded multi-byte names must not make the server refuse a workflow's commands."""
     world = FakeWorld("long")
     world.order(plane="ü" * 3000)
@@ -160,7 +160,7 @@ async def test_texts_of_any_length_and_script_are_taken_by_the_server(serve: Ser
         await flow.settled()
 
 
-async def test_a_paused_order_is_only_reported(serve: Serve) -> None:
+async def test_paused_order_gets_only_status_writes_and_resumes_when_unpaused(serve: Serve) -> None:
     world = FakeWorld("paused")
     world.order(finalized=False, annotations={PAUSED: "true"})
     async with serve(world) as flow:
@@ -182,7 +182,7 @@ async def test_a_paused_order_is_only_reported(serve: Serve) -> None:
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
-async def test_a_paused_plane_stays_hidden_from_the_unassigned(serve: Serve) -> None:
+async def test_paused_plane_does_not_reveal_its_existence_to_an_unassigned_namespace(serve: Serve) -> None:
     """Otherwise an order on a target cluster could discover which planes exist."""
     worlds = FakeWorld("hidden", cluster="edge-1"), FakeWorld("hidden", cluster="edge-2")
     worlds[0].plane(assigned=False, annotations={PAUSED: "true"})
@@ -200,7 +200,7 @@ def _without_times(text: str) -> str:
     return re.sub(r"\d{4}-\d\d-\d\dT[\d:]+Z", "TIME", text)
 
 
-async def test_an_error_reads_as_its_condition_and_goes(serve: Serve) -> None:
+async def test_step_error_is_reported_on_its_condition_and_clears_after_a_retry(serve: Serve) -> None:
     world = FakeWorld("refused-by-the-server")
     world.find = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")
     async with serve(world) as flow:
@@ -213,7 +213,7 @@ async def test_an_error_reads_as_its_condition_and_goes(serve: Serve) -> None:
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
-async def test_a_refused_clearing_reads_as_its_own_reason(serve: Serve) -> None:
+async def test_refusal_to_clear_a_latched_error_has_its_own_reason(serve: Serve) -> None:
     world = FakeWorld("unlatch-refused")
     world.find = ClusterError("clearing", 403, payloads.TRANSPORT_RETRY_FAILED, "no right to patch projects/status")
     async with serve(world) as flow:
@@ -222,7 +222,7 @@ async def test_a_refused_clearing_reads_as_its_own_reason(serve: Serve) -> None:
         assert world.condition("ProjectReady")["reason"] == "TransportErrorRetryFailed"
 
 
-async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(serve: Serve) -> None:
+async def test_unreadable_plane_is_reported_on_ready_and_other_conditions_are_kept(serve: Serve) -> None:
     world = FakeWorld("unreadable-plane")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -238,7 +238,7 @@ async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(ser
         assert world.live["metadata"]["finalizers"] == [KIND.finalizer]
 
 
-async def test_a_gate_reads_on_the_condition_and_creates_nothing(serve: Serve) -> None:
+async def test_gate_refusal_is_reported_on_the_condition_and_no_step_runs(serve: Serve) -> None:
     world = FakeWorld("gated")
     world.plane(ready=False)
     async with serve(world) as flow:
@@ -251,7 +251,7 @@ async def test_a_gate_reads_on_the_condition_and_creates_nothing(serve: Serve) -
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
-async def test_what_a_step_does_not_say_is_kept(serve: Serve) -> None:
+async def test_frozen_order_keeps_its_status_fields_and_finalizer(serve: Serve) -> None:
     """An order frozen after provisioning keeps its status fields. Only the condition changes."""
     world = FakeWorld("kept")
     async with serve(world) as flow:
@@ -267,7 +267,7 @@ async def test_what_a_step_does_not_say_is_kept(serve: Serve) -> None:
         assert world.count("provision_project") == 1
 
 
-async def test_a_plane_with_a_large_annotation_and_many_namespaces_does_not_weigh_on_the_history(serve: Serve) -> None:
+async def test_large_plane_does_not_enlarge_the_history(serve: Serve) -> None:
     world = FakeWorld("large-plane")
     world.plane(annotations={"kubectl.kubernetes.io/last-applied-configuration": "x" * 200_000})
     spec = world.management.objects["controlplanes", "openstack", "cp"]["spec"]
@@ -288,7 +288,7 @@ async def test_an_order_that_is_gone_ends_its_run(serve: Serve) -> None:
         assert world.calls == ["admit"]
 
 
-async def test_the_order_is_read_again_when_it_changed_under_a_reconciliation(serve: Serve) -> None:
+async def test_order_edited_during_a_reconciliation_is_read_again(serve: Serve) -> None:
     world = FakeWorld("moved")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
@@ -301,7 +301,7 @@ async def test_the_order_is_read_again_when_it_changed_under_a_reconciliation(se
         assert world.count("admit") == 2
 
 
-async def test_a_trouble_verdict_is_no_wait_for_other_verdicts(serve: Serve) -> None:
+async def test_false_verdict_without_a_requeue_causes_no_poll(serve: Serve) -> None:
     """On the management cluster, a verdict without a requeue causes no poll and no history."""
     world = FakeWorld("never")
     verdict = Verdict(type=reasons.PROJECT_READY, status=False, reason=reasons.COLLISION, message="reserved")
@@ -314,7 +314,7 @@ async def test_a_trouble_verdict_is_no_wait_for_other_verdicts(serve: Serve) -> 
 
 
 @pytest.mark.parametrize("error", [ValueError("garbage"), ClusterError("reading", 403, "Forbidden", "no")])
-async def test_a_look_that_fails_is_followed_by_a_reconciliation_that_says_so(serve: Serve, error: Exception) -> None:
+async def test_failed_poll_triggers_a_reconciliation_that_reports_the_error(serve: Serve, error: Exception) -> None:
     world = FakeWorld(f"look-{type(error).__name__.lower()}")
     world.find = waiting("it")
     async with serve(world) as flow:

@@ -89,7 +89,7 @@ async def test_the_blocks_are_provisioned_side_by_side_and_reported_in_one_write
 
 
 @pytest.mark.row("S20", "C11")
-async def test_an_error_of_one_block_is_its_own_and_the_other_reports(serve: Serve) -> None:
+async def test_error_in_one_block_does_not_affect_the_other_blocks_status(serve: Serve) -> None:
     world = ServiceWorld("one-fails")
     world.catalog = ClusterError("applying Service", 403, "Forbidden", "no right")
     async with serve(world) as flow:
@@ -106,7 +106,7 @@ async def test_an_error_of_one_block_is_its_own_and_the_other_reports(serve: Ser
 
 
 @pytest.mark.row("S20", "S27")
-async def test_an_error_of_publishing_keeps_what_is_known_of_the_account(serve: Serve) -> None:
+async def test_publishing_error_keeps_the_accounts_status_fields(serve: Serve) -> None:
     world = ServiceWorld("publish-fails")
     world.generation, world.published = 3, FORBIDDEN
     async with serve(world) as flow:
@@ -116,7 +116,7 @@ async def test_an_error_of_publishing_keeps_what_is_known_of_the_account(serve: 
 
 
 @pytest.mark.row("S20", "S27")
-async def test_an_error_of_the_account_tells_what_is_there_all_the_same(serve: Serve) -> None:
+async def test_account_error_still_reports_the_status_fields_known_so_far(serve: Serve) -> None:
     world = ServiceWorld("half-made")
     world.account = ClusterError("applying Role", 422, "Invalid", "too long")
     world.account.known = {"account": {"secretName": "half-made-credentials", "userID": "u"}}
@@ -128,7 +128,9 @@ async def test_an_error_of_the_account_tells_what_is_there_all_the_same(serve: S
 
 @pytest.mark.row("S20")
 @pytest.mark.parametrize("which", ["catalog", "account"])
-async def test_an_order_that_moves_under_one_block_begins_anew_once_the_other_is_done(serve: Serve, which: str) -> None:
+async def test_order_changed_under_one_block_is_reconciled_again_after_the_other_block_ends(
+    serve: Serve, which: str
+) -> None:
     world = ServiceWorld(f"moved-{which}")
     other = "account" if which == "catalog" else "catalog"
     world.hold = {f"provision_{other}": (stop := Stop())}
@@ -145,7 +147,7 @@ async def test_an_order_that_moves_under_one_block_begins_anew_once_the_other_is
         assert world.count("admit") == 2
 
 
-async def test_a_status_that_was_written_meanwhile_begins_another_reconciliation(serve: Serve) -> None:
+async def test_conflicting_status_write_triggers_another_reconciliation(serve: Serve) -> None:
     world = ServiceWorld("report-conflicts")
     world.home.refuse["patch keystoneservices"] = Conflict("patch", 409, "Conflict", "it has changed")
     async with serve(world) as flow:
@@ -181,7 +183,7 @@ async def test_nothing_is_published_before_the_user_can_log_in(serve: Serve) -> 
 
 
 @pytest.mark.row("S03", "S22")
-async def test_an_undeclared_block_is_looked_at_by_every_reconciliation(serve: Serve) -> None:
+async def test_step_of_an_undeclared_block_still_runs_in_every_reconciliation(serve: Serve) -> None:
     """A child of it may come back out of a backup, and a step that is left out would not see it."""
     world = ServiceWorld("catalog-only", "catalog")
     async with serve(world) as flow:
@@ -212,7 +214,7 @@ async def test_an_undeclared_block_is_looked_at_by_every_reconciliation(serve: S
 
 
 @pytest.mark.row("S07", "S13")
-async def test_a_block_that_was_taken_out_behind_a_gate_is_swept_when_the_gate_opens(serve: Serve) -> None:
+async def test_block_removed_from_a_frozen_order_is_deleted_once_consent_returns(serve: Serve) -> None:
     world = ServiceWorld("frozen-edit")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -230,7 +232,7 @@ async def test_a_block_that_was_taken_out_behind_a_gate_is_swept_when_the_gate_o
 
 
 @pytest.mark.row("S13")
-async def test_trouble_says_nothing_of_an_order_that_it_could_not_look_at(serve: Serve) -> None:
+async def test_unreadable_plane_does_not_mark_old_conditions_as_current(serve: Serve) -> None:
     """Results for an older version of the order must not be reported as current."""
     world = ServiceWorld("trouble-after-edit")
     async with serve(world) as flow:
@@ -267,7 +269,7 @@ async def test_a_frozen_order_keeps_its_status_and_runs_no_step(serve: Serve) ->
 
 
 @pytest.mark.row("S22")
-async def test_a_reconciliation_over_an_order_at_rest_is_one_step_and_no_write(serve: Serve) -> None:
+async def test_unchanged_ready_order_is_reconciled_with_one_activity_and_no_write(serve: Serve) -> None:
     world = ServiceWorld("at-rest")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -281,7 +283,7 @@ async def test_a_reconciliation_over_an_order_at_rest_is_one_step_and_no_write(s
 
 
 @pytest.mark.row("T02")
-async def test_resync_now_answers_both_blocks(serve: Serve) -> None:
+async def test_resync_now_returns_the_verdicts_of_both_blocks(serve: Serve) -> None:
     world = ServiceWorld("resync")
     world.account = HELD
     async with serve(world) as flow:
@@ -296,7 +298,7 @@ async def test_resync_now_answers_both_blocks(serve: Serve) -> None:
 
 
 @pytest.mark.row("P16")
-async def test_a_paused_order_is_reported_on_with_the_reason(serve: Serve) -> None:
+async def test_paused_order_reports_the_pause_and_both_blocks(serve: Serve) -> None:
     world = ServiceWorld("paused")
     world.account = HELD
     async with serve(world) as flow:
@@ -314,7 +316,7 @@ async def test_a_paused_order_is_reported_on_with_the_reason(serve: Serve) -> No
 
 
 @pytest.mark.row("T11", "S18")
-async def test_a_deleted_order_goes_on_as_its_teardown_under_the_same_id(serve: Serve) -> None:
+async def test_deleted_order_continues_as_its_teardown_workflow_under_the_same_id(serve: Serve) -> None:
     world = ServiceWorld("teardown")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -347,7 +349,9 @@ async def test_an_order_without_our_finalizer_is_left_alone(serve: Serve) -> Non
 
 
 @pytest.mark.row("T14")
-async def test_a_step_that_timed_out_outlives_no_teardown(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_teardown_waits_until_a_timed_out_step_can_no_longer_write(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The teardown waits until it cannot write any more, though the other block's step is long done."""
     monkeypatch.setattr(payloads, "STEP_DEADLINE", timedelta(minutes=10))
     world, stop = ServiceWorld("late-step"), Stop()
@@ -379,7 +383,7 @@ async def test_a_step_that_timed_out_outlives_no_teardown(serve: Serve, monkeypa
 
 
 @pytest.mark.row("T16", "A12")
-async def test_rotate_answers_the_new_generation_and_that_it_is_delivered(serve: Serve) -> None:
+async def test_rotate_returns_the_new_generation_as_delivered(serve: Serve) -> None:
     world = ServiceWorld("rotate")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -399,7 +403,7 @@ def _unrest(world: ServiceWorld) -> Any:
 
 
 @pytest.mark.row("T16", "A19")
-async def test_rotate_answers_what_it_waits_on(serve: Serve) -> None:
+async def test_rotate_returns_what_an_undelivered_rotation_waits_for(serve: Serve) -> None:
     world = ServiceWorld("rotate-waits")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -413,7 +417,7 @@ async def test_rotate_answers_what_it_waits_on(serve: Serve) -> None:
 
 
 @pytest.mark.row("A13")
-async def test_rotations_that_come_together_are_one_generation(serve: Serve) -> None:
+async def test_concurrent_rotation_requests_create_one_generation(serve: Serve) -> None:
     world = ServiceWorld("rotate-twice")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -460,7 +464,7 @@ async def test_rotate_is_refused_with_the_reason(serve: Serve) -> None:
 
 
 @pytest.mark.row("T16")
-async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_reconciliation(serve: Serve) -> None:
+async def test_rotation_requested_at_the_start_of_a_run_waits_for_the_first_reconciliation(serve: Serve) -> None:
     """A new run has no account state yet, but must not reject the request for that."""
     world = ServiceWorld("rotate-first")
     world.hold = {"admit": (stop := Stop())}
@@ -484,7 +488,7 @@ async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_reconcilia
 
 
 @pytest.mark.row("T16")
-async def test_a_rotation_is_answered_across_continue_as_new(serve: Serve) -> None:
+async def test_rotate_update_is_answered_although_the_run_continues_as_new(serve: Serve) -> None:
     """Many signals make the run continue as new, but only after the rotation has its reconciliation's result."""
     world = ServiceWorld("rotate-anew")
     async with serve(world) as flow:
@@ -508,7 +512,7 @@ async def test_a_rotation_is_answered_across_continue_as_new(serve: Serve) -> No
 
 
 @pytest.mark.row("T16")
-async def test_a_rotation_is_answered_when_the_order_is_torn_down(serve: Serve) -> None:
+async def test_rotate_update_is_answered_when_the_order_is_torn_down(serve: Serve) -> None:
     world = ServiceWorld("rotate-deleted")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -534,7 +538,7 @@ async def test_a_rotation_is_answered_when_the_order_is_torn_down(serve: Serve) 
 
 
 @pytest.mark.row("T07")
-async def test_a_task_in_the_history_carries_names_and_no_more(serve: Serve) -> None:
+async def test_history_contains_neither_secrets_nor_unneeded_plane_fields(serve: Serve) -> None:
     """Step inputs and results stay in the history permanently."""
     world = ServiceWorld("history")
     async with serve(world) as flow:

@@ -40,7 +40,7 @@ async def exhaust(flow: Flow, stop: Stop) -> None:
 
 
 @pytest.mark.row("T03")
-async def test_a_signal_during_a_reconciliation_causes_one_more(serve: Serve) -> None:
+async def test_signals_during_a_reconciliation_cause_exactly_one_more_reconciliation(serve: Serve) -> None:
     world = FakeWorld("ring-in-pass")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
@@ -55,7 +55,7 @@ async def test_a_signal_during_a_reconciliation_causes_one_more(serve: Serve) ->
 
 
 @pytest.mark.row("T03")
-async def test_a_signal_during_continue_as_new_is_heard_by_a_reconciliation(serve: Serve) -> None:
+async def test_signal_during_continue_as_new_is_not_lost(serve: Serve) -> None:
     world, gate = FakeWorld("ring-in-between"), Gate(carries_on)
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world, gate) as flow:
@@ -73,7 +73,7 @@ async def test_a_signal_during_continue_as_new_is_heard_by_a_reconciliation(serv
 
 
 @pytest.mark.row("T03")
-async def test_a_signal_at_completion_is_heard_by_the_same_run(serve: Serve) -> None:
+async def test_signal_during_completion_is_handled_by_the_same_run(serve: Serve) -> None:
     """While the run of a deleted order completes, an order of the same name is created and signalled."""
     world, gate = FakeWorld("ring-at-the-end"), Gate(ends)
     world.vanish()
@@ -91,7 +91,7 @@ async def test_a_signal_at_completion_is_heard_by_the_same_run(serve: Serve) -> 
 
 
 @pytest.mark.row("T03")
-async def test_a_signal_between_two_runs_starts_the_second(serve: Serve) -> None:
+async def test_signal_after_a_run_has_ended_starts_a_new_run(serve: Serve) -> None:
     world = FakeWorld("ring-after-the-end")
     world.vanish()
     async with serve(world) as flow:
@@ -105,7 +105,7 @@ async def test_a_signal_between_two_runs_starts_the_second(serve: Serve) -> None
 
 
 @pytest.mark.row("T04")
-async def test_bursts_of_signals_are_folded_and_begin_new_runs(serve: Serve) -> None:
+async def test_bursts_of_signals_are_merged_and_cause_continue_as_new(serve: Serve) -> None:
     """Each burst arrives during one reconciliation, so the counts do not depend on the machine's speed."""
     world, size = FakeWorld("bursts"), MANY_SIGNALS // 2 + 1
     world.find = waiting("it", requeue_after=None)
@@ -124,7 +124,7 @@ async def test_bursts_of_signals_are_folded_and_begin_new_runs(serve: Serve) -> 
 
 @pytest.mark.prove
 @pytest.mark.row("T04")
-async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> None:
+async def test_signal_storm_is_merged_and_histories_stay_bounded(serve: Serve) -> None:
     world = FakeWorld("storm")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -148,7 +148,7 @@ async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> N
 _SIGNALED = EventType.EVENT_TYPE_WORKFLOW_EXECUTION_SIGNALED
 
 
-async def test_the_run_of_a_ready_order_keeps_the_steps_that_made_it(serve: Serve) -> None:
+async def test_history_of_a_ready_order_keeps_its_provisioning_steps(serve: Serve) -> None:
     world = FakeWorld("long-way")
     world.find = waiting("it")
     async with serve(world) as flow:
@@ -209,7 +209,7 @@ async def until_run_is_not(flow: Flow, run_id: str) -> None:
 
 
 @pytest.mark.row("T16")
-async def test_an_update_that_comes_while_a_run_continues_as_new_is_answered_by_the_next(serve: Serve) -> None:
+async def test_update_sent_during_continue_as_new_is_answered_by_the_next_run(serve: Serve) -> None:
     world, gate = FakeWorld("update-in-between"), Gate(carries_on)
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world, gate) as flow:
@@ -285,7 +285,7 @@ async def test_an_update_of_a_teardown_is_answered(serve: Serve) -> None:
 
 
 @pytest.mark.row("T16")
-async def test_an_update_is_answered_in_trouble_too(serve: Serve) -> None:
+async def test_update_is_answered_even_if_the_order_cannot_be_read(serve: Serve) -> None:
     """A reconciliation during which the order changed does not count as the update's result."""
     world = FakeWorld("update-in-trouble")
     world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
@@ -298,7 +298,7 @@ async def test_an_update_is_answered_in_trouble_too(serve: Serve) -> None:
         assert not described.ready
 
 
-async def test_updates_without_end_do_not_keep_a_run_from_starting_anew(serve: Serve) -> None:
+async def test_endless_updates_do_not_prevent_continue_as_new(serve: Serve) -> None:
     """Ten at a time, each followed by the next, so that one is always accepted and unanswered."""
     world = FakeWorld("update-storm")
     async with serve(world) as flow:

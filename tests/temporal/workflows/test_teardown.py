@@ -40,7 +40,7 @@ async def type_of(flow: Flow) -> str:
     return (await flow.handle.describe()).workflow_type
 
 
-async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(serve: Serve) -> None:
+async def test_teardown_runs_under_the_same_id_and_ends_by_releasing_the_finalizer(serve: Serve) -> None:
     world = FakeWorld("deleted")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -70,7 +70,7 @@ async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(
         assert world.count("provision_project") == 1
 
 
-async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing(serve: Serve) -> None:
+async def test_order_that_vanished_while_its_finalizer_was_added_is_still_torn_down(serve: Serve) -> None:
     """The API server deletes an object that had no finalizer when the request began, even if one was added since."""
     world = FakeWorld("raced")
     world.order(finalized=False)
@@ -98,7 +98,7 @@ async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing
         assert "release" not in world.calls
 
 
-async def test_an_order_that_was_reported_on_and_lost_its_finalizer_is_let_go(serve: Serve) -> None:
+async def test_order_whose_finalizer_was_removed_by_hand_is_not_torn_down(serve: Serve) -> None:
     """Removing a finalizer by hand is deliberate."""
     world = FakeWorld("let-go")
     world.order(finalized=False)
@@ -112,7 +112,7 @@ async def test_an_order_that_was_reported_on_and_lost_its_finalizer_is_let_go(se
         assert world.count("remove_project") == 0
 
 
-async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(serve: Serve) -> None:
+async def test_teardown_of_a_vanished_order_stops_when_the_order_is_recreated(serve: Serve) -> None:
     world = FakeWorld("raced-and-replaced")
     world.order(finalized=False)
 
@@ -154,7 +154,7 @@ async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: S
         assert world.live["metadata"]["finalizers"] == ["example.org/hold", "example.org/other"]
 
 
-async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_three_minutes(serve: Serve) -> None:
+async def test_deletion_held_by_a_referring_order_is_polled_every_three_minutes(serve: Serve) -> None:
     world = FakeWorld("referred-to")
     reason = membership.REFERENCED_BY_ASSIGNMENTS
     held = Verdict(
@@ -176,7 +176,7 @@ async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_
 
 
 @pytest.mark.parametrize("what", ["order", "plane"])
-async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve, what: str) -> None:
+async def test_deletion_of_a_paused_order_waits_and_reports_the_pause(serve: Serve, what: str) -> None:
     world = FakeWorld(f"paused-{what}")
     if what == "order":
         world.touch(annotations={PAUSED: "true"})
@@ -197,7 +197,7 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve, wh
         assert world.live is None
 
 
-async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
+async def test_removal_error_keeps_the_finalizer_and_is_reported(serve: Serve) -> None:
     world = FakeWorld("troubled-deletion")
     world.remove = ClusterError("deleting Project", 403, "Forbidden", "no right to delete it")
     async with serve(world) as flow:
@@ -213,7 +213,7 @@ async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
         assert world.live is None
 
 
-async def test_an_unreadable_plane_is_not_a_gone_one(serve: Serve) -> None:
+async def test_unreadable_plane_does_not_count_as_deleted(serve: Serve) -> None:
     world = FakeWorld("unreadable-plane-deletion")
     world.management.refuse["get controlplanes"] = ClusterError("reading", 403, "Forbidden", "no")
     async with serve(world) as flow:
@@ -241,7 +241,7 @@ async def test_a_re_created_order_is_served_by_the_same_id(serve: Serve) -> None
         assert world.live["metadata"]["uid"] == "uid-2"
 
 
-async def test_a_run_goes_on_with_an_order_that_was_replaced_unseen(serve: Serve) -> None:
+async def test_run_continues_with_an_order_that_was_replaced_between_reconciliations(serve: Serve) -> None:
     world = FakeWorld("replaced")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -324,7 +324,7 @@ async def _through_cancellation(stalled: Stop) -> None:
 
 
 @pytest.mark.row("T14")
-async def test_teardown_outwaits_a_step_that_may_still_write(serve, long_limits, monkeypatch) -> None:
+async def test_teardown_waits_for_a_timed_out_step_that_may_still_write(serve, long_limits, monkeypatch) -> None:
     world = FakeWorld("late-write")
     late = Late(world, let_step_time_out(world, monkeypatch))
     async with serve(world) as flow:
@@ -372,7 +372,7 @@ async def test_a_step_that_wakes_after_its_deadline_writes_nothing(serve, long_l
 
 @pytest.mark.row("T14")
 @pytest.mark.parametrize("how", ["terminated", "cancelled"])
-async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve, long_limits, how) -> None:
+async def test_teardown_waits_for_the_step_of_a_terminated_or_cancelled_run(serve, long_limits, how) -> None:
     """The server has abandoned the step, but it still runs and may just have checked its write guard.
 
     A run that is cancelled during a step continues without that step.
@@ -397,7 +397,7 @@ async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve, 
 
 
 @pytest.mark.row("T14")
-async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_the_next_run(serve, long_limits) -> None:
+async def test_teardown_waits_for_an_abandoned_step_even_after_a_later_reconciliation(serve, long_limits) -> None:
     world = FakeWorld("ended-and-served")
     late = Late(world)
     async with serve(world) as flow:
@@ -419,7 +419,7 @@ async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_th
 
 
 @pytest.mark.row("T06", "T14")
-async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve, long_limits) -> None:
+async def test_retried_teardown_run_waits_for_the_steps_of_its_failed_attempt(serve, long_limits) -> None:
     """The run failed on a replay mismatch, which its running steps do not notice."""
     world = FakeWorld("reborn-in-teardown")
     world.remove = FakeWorld.left(LEFT)
@@ -440,7 +440,7 @@ async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve, long_lim
         assert world.live is None
 
 
-async def test_no_step_that_timed_out_is_no_wait(serve: Serve) -> None:
+async def test_teardown_starts_no_timer_if_no_step_timed_out(serve: Serve) -> None:
     world = FakeWorld("no-wait")
     world.order(finalized=False)
     async with serve(world) as flow:
@@ -452,7 +452,7 @@ async def test_no_step_that_timed_out_is_no_wait(serve: Serve) -> None:
         assert not [event for event in await flow.events() if event.event_type == _TIMER]
 
 
-async def test_the_finalizer_waits_for_what_was_made_under_every_name_of_the_cluster(serve: Serve) -> None:
+async def test_finalizer_stays_until_children_under_every_name_of_the_cluster_are_gone(serve: Serve) -> None:
     world = FakeWorld("twice-named", cluster="edge-1")
     world.names = ("edge-1", "renamed")
     seen: list[str] = []
@@ -474,7 +474,7 @@ async def test_the_finalizer_waits_for_what_was_made_under_every_name_of_the_clu
     assert world.live is None
 
 
-async def test_a_younger_name_of_the_cluster_serves_and_releases_nothing(serve: Serve) -> None:
+async def test_newer_duplicate_registration_of_a_cluster_neither_serves_nor_releases_orders(serve: Serve) -> None:
     world = FakeWorld("younger-name", cluster="renamed")
     world.names = ("edge-1", "renamed")
     async with serve(world) as flow:

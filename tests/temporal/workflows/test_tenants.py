@@ -35,7 +35,9 @@ async def reconciles_after(flow: Flow, hours: float) -> None:
 
 @pytest.mark.row("U12", "AC17", "Q15")
 @each_kind
-async def test_each_date_is_kept_across_restarts(serve: Serve, made: type[TenantWorld]) -> None:
+async def test_scheduled_dates_trigger_reconciliations_across_worker_restarts(
+    serve: Serve, made: type[TenantWorld]
+) -> None:
     world = made("dated")
     world.date, world.at_rest = in_hours(10), True
     async with serve(world) as flow:
@@ -50,7 +52,7 @@ async def test_each_date_is_kept_across_restarts(serve: Serve, made: type[Tenant
 
 
 @pytest.mark.row("U12")
-async def test_a_clock_that_was_set_is_noticed_within_a_day(serve: Serve) -> None:
+async def test_changed_clock_is_noticed_within_a_day(serve: Serve) -> None:
     world = UserWorld("clock")
     world.date = in_hours(720)
     async with serve(world) as flow:
@@ -75,7 +77,7 @@ async def test_an_order_on_a_target_cluster_is_checked_within_ten_minutes(serve:
 
 
 @each_kind
-async def test_rotate_answers_with_the_generation_and_its_obstacle(serve: Serve, made: type[TenantWorld]) -> None:
+async def test_rotate_returns_the_generation_and_what_it_waits_for(serve: Serve, made: type[TenantWorld]) -> None:
     world = made("rotated")
     world.faults = {0: "Waiting"}
     async with serve(world) as flow:
@@ -92,7 +94,7 @@ async def test_rotate_answers_with_the_generation_and_its_obstacle(serve: Serve,
 
 
 @pytest.mark.row("CR17", "CR20")
-async def test_a_rotation_is_checked_while_it_waits_and_rests_afterwards(serve: Serve) -> None:
+async def test_credentialrotation_is_polled_only_while_it_waits(serve: Serve) -> None:
     world = RotationWorld("now")
     world.order(finalized=False)
     world.faults = {0: false_verdict("WaitingForRotation", "It waits.")}
@@ -116,7 +118,7 @@ async def test_a_rotation_is_checked_while_it_waits_and_rests_afterwards(serve: 
         await flow.ended()
 
 
-async def test_the_check_on_a_target_cluster_follows_the_setting(serve: Serve, monkeypatch) -> None:
+async def test_poll_interval_on_a_target_cluster_follows_the_setting(serve: Serve, monkeypatch) -> None:
     monkeypatch.setattr(Dictated, "options", Options(target_check=3600))
     world = UserWorld("seldom", cluster="edge-1")
     async with serve(world) as flow:

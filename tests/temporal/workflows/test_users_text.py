@@ -17,7 +17,7 @@ TEXTS = {
 
 
 @pytest.mark.parametrize("name", TEXTS)
-async def test_a_message_becomes_no_heading_and_no_link(serve: Serve, name: str) -> None:
+async def test_markdown_in_a_message_renders_as_plain_text(serve: Serve, name: str) -> None:
     world = FakeWorld(f"text-{name}")
     world.find = waiting(TEXTS[name])
     async with serve(world) as flow:

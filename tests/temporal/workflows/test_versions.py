@@ -106,7 +106,7 @@ def rollout(clock_env: WorkflowEnvironment) -> Rollout:
 
 
 @pytest.mark.row("T06")
-async def test_a_waiting_order_moves_to_the_current_version_and_takes_its_way_when_it_begins_anew(
+async def test_waiting_order_moves_to_the_current_version_and_uses_its_code_after_continue_as_new(
     rollout: Rollout,
 ) -> None:
     flow = rollout.flow
@@ -143,7 +143,7 @@ async def test_a_waiting_order_moves_to_the_current_version_and_takes_its_way_wh
 
 
 @pytest.mark.row("T06")
-async def test_a_version_that_cannot_follow_fails_the_run_which_comes_back_clean(rollout: Rollout) -> None:
+async def test_incompatible_version_fails_the_run_and_a_new_run_takes_over(rollout: Rollout) -> None:
     flow = rollout.flow
     async with rollout.version("1", FIRST):
         await flow.send_signal()
@@ -162,7 +162,7 @@ async def test_a_version_that_cannot_follow_fails_the_run_which_comes_back_clean
 
 
 @pytest.mark.row("T07")
-async def test_an_encrypted_run_says_nothing_and_waits_for_a_key_that_is_missing(
+async def test_encrypted_history_has_no_plaintext_and_the_run_waits_for_a_missing_key(
     rollout: Rollout, tmp_path: Path
 ) -> None:
     key = tmp_path / "key-1"

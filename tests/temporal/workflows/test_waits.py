@@ -26,7 +26,7 @@ FORBIDDEN = ClusterError("applying Project", 403, "Forbidden", "no right to patc
 
 
 @pytest.mark.row("T05")
-async def test_an_hour_of_waiting_adds_no_history_and_says_what_it_waits_for(serve: Serve) -> None:
+async def test_hour_of_waiting_adds_no_history_and_shows_the_cause(serve: Serve) -> None:
     world = FakeWorld("waits-an-hour")
     world.plane(assigned=False)
     async with serve(world) as flow:
@@ -50,7 +50,7 @@ async def test_an_hour_of_waiting_adds_no_history_and_says_what_it_waits_for(ser
 
 
 @pytest.mark.row("T05")
-async def test_a_wait_ends_with_the_look_that_finds_something_else(serve: Serve) -> None:
+async def test_wait_ends_when_a_poll_finds_a_change(serve: Serve) -> None:
     world = FakeWorld("waits-for-korc")
     world.find = waiting("K-ORC: creating")
     async with serve(world) as flow:
@@ -104,7 +104,7 @@ async def test_an_order_on_a_target_cluster_is_checked_every_ten_minutes(serve: 
 
 @pytest.mark.row("P15")
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
-async def test_a_steps_wait_slows_down_to_three_minutes(serve: Serve, cluster: str) -> None:
+async def test_polls_of_a_waiting_step_slow_down_to_three_minutes(serve: Serve, cluster: str) -> None:
     world = FakeWorld("slows-down", cluster=cluster)
     world.find = waiting("it")
     async with serve(world) as flow:
@@ -115,7 +115,7 @@ async def test_a_steps_wait_slows_down_to_three_minutes(serve: Serve, cluster: s
         assert world.count("admit") == 1
 
 
-async def test_the_polls_of_a_ready_order_slow_down_too(serve: Serve) -> None:
+async def test_polls_of_a_ready_order_slow_down_to_three_minutes(serve: Serve) -> None:
     world = FakeWorld("successor")
     world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"requeue_after": 10}))
     async with serve(world) as flow:
@@ -126,7 +126,9 @@ async def test_the_polls_of_a_ready_order_slow_down_too(serve: Serve) -> None:
 
 
 @pytest.mark.parametrize(("cluster", "ready"), [("", False), ("edge-1", False), ("edge-1", True)])
-async def test_a_date_interrupts_the_poll(serve: Serve, cluster: str, ready: bool) -> None:
+async def test_verdicts_expiry_date_triggers_a_reconciliation_between_polls(
+    serve: Serve, cluster: str, ready: bool
+) -> None:
     world, date = FakeWorld(f"dated-{ready}".lower(), cluster=cluster), datetime.now(UTC) + timedelta(minutes=15)
     verdict = (world.provisioned() if ready else waiting("it", requeue_after=600)).verdict
     world.find = Decision(verdict=verdict.model_copy(update={"until": date}))
@@ -139,7 +141,7 @@ async def test_a_date_interrupts_the_poll(serve: Serve, cluster: str, ready: boo
         await until(lambda: world.count("admit") > 1)  # no poll causes that, because the verdict is the same
 
 
-async def test_a_distant_date_is_checked_daily(serve: Serve) -> None:
+async def test_distant_expiry_date_causes_a_daily_reconciliation(serve: Serve) -> None:
     world, date = FakeWorld("distant"), datetime.now(UTC) + timedelta(days=90)
     world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"until": date}))
     async with serve(world) as flow:
@@ -189,7 +191,7 @@ async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edi
 
 @pytest.mark.row("P15")
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
-async def test_a_reserved_name_is_looked_at_every_ten_minutes(serve: Serve, cluster: str) -> None:
+async def test_reserved_name_is_polled_every_ten_minutes(serve: Serve, cluster: str) -> None:
     world = FakeWorld("reserved", cluster=cluster)
     world.find = decide(world.ref, "service-Nova", things.plane(), Seen(now=things.NOW))
     async with serve(world) as flow:
@@ -220,7 +222,7 @@ async def test_a_frozen_order_is_checked_every_three_minutes(serve: Serve, clust
 
 
 @pytest.mark.row("P15")
-async def test_an_order_on_a_cluster_whose_name_is_too_long_is_never_looked_at(serve: Serve) -> None:
+async def test_order_on_a_cluster_with_an_overlong_name_is_never_polled(serve: Serve) -> None:
     world = FakeWorld("too-long", cluster="c" * 64)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -235,7 +237,7 @@ async def test_an_order_on_a_cluster_whose_name_is_too_long_is_never_looked_at(s
         await flow.idle(2)
 
 
-async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: Serve) -> None:
+async def test_backoff_grows_with_repeated_errors_and_a_resync_resets_it(serve: Serve) -> None:
     world = FakeWorld("troubled")
     world.find = FORBIDDEN
     async with serve(world) as flow:
@@ -264,7 +266,7 @@ async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: S
         assert [wait.every for wait in await flow.waits()][-1] == 10, "a pass without trouble forgets it"
 
 
-async def test_trouble_of_many_days_goes_on_as_it_was(serve: Serve) -> None:
+async def test_backoff_does_not_overflow_after_days_of_errors(serve: Serve) -> None:
     """Regression test: the backoff overflowed a float after 3.5 days, and no reconciliation completed."""
     world = FakeWorld("troubled-for-days")
     world.find = FORBIDDEN
@@ -277,7 +279,7 @@ async def test_trouble_of_many_days_goes_on_as_it_was(serve: Serve) -> None:
         await until(lambda: world.condition("Ready").get("status") == "True")
 
 
-async def test_trouble_at_the_first_step_pauses_longer_each_time(serve: Serve) -> None:
+async def test_backoff_grows_while_the_order_cannot_be_read(serve: Serve) -> None:
     world = FakeWorld("unreadable")
     world.home.refuse["get keystoneprojects"] = ClusterError("reading", 403, "Forbidden", "no right to read it")
     async with serve(world) as flow:
@@ -293,7 +295,7 @@ async def test_trouble_at_the_first_step_pauses_longer_each_time(serve: Serve) -
         await until(lambda: world.condition("Ready").get("status") == "True")
 
 
-async def test_an_order_that_somebody_writes_without_end_is_not_read_without_end(serve: Serve) -> None:
+async def test_endless_status_conflicts_are_retried_with_backoff(serve: Serve) -> None:
     world = FakeWorld("moves")
     world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
     async with serve(world) as flow:
@@ -309,7 +311,7 @@ async def test_an_order_that_somebody_writes_without_end_is_not_read_without_end
         await until(lambda: world.condition("Ready").get("status") == "True")
 
 
-async def test_looks_that_fail_for_good_do_not_make_it_reconciliation_at_full_speed(serve: Serve) -> None:
+async def test_permanently_failing_polls_do_not_cause_a_hot_loop(serve: Serve) -> None:
     world = FakeWorld("no-looks")
     world.find = waiting("it")
 

@@ -73,14 +73,14 @@ async def test_the_proxy_of_the_environment_is_used(server: Asked, monkeypatch: 
     assert server.requests == [("api.edge-9.test", "Bearer ours")]
 
 
-async def test_a_server_that_needs_no_proxy_is_asked_itself(server: Asked, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_server_listed_in_no_proxy_is_reached_directly(server: Asked, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("http_proxy", "http://127.0.0.1:9")
     monkeypatch.setenv("no_proxy", "localhost,127.0.0.1")
     await ask(f"http://127.0.0.1:{server.port}")
     assert server.requests == [("127.0.0.1", "Bearer ours")]
 
 
-async def test_a_login_in_the_home_is_not_ours(server: Asked, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+async def test_netrc_credentials_are_ignored(server: Asked, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     (tmp_path / "netrc").write_text("machine 127.0.0.1 login somebody password else\n")
     monkeypatch.setenv("NETRC", str(tmp_path / "netrc"))
     monkeypatch.delenv("http_proxy", raising=False)
@@ -103,7 +103,7 @@ class Registrations:
 
 
 @clock.virtual
-async def test_a_client_that_was_replaced_is_closed_once_no_step_has_it(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_replaced_client_is_closed_after_a_delay(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(clusters, "_RECHECK_SECONDS", 0)
     monkeypatch.setattr(clusters, "_LEFT_SECONDS", 0.2)
     management, closed = Registrations(), list[Cluster]()

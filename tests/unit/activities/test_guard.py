@@ -87,7 +87,7 @@ _PROJECTS = Runner(_CLUSTERS)
     ids=lambda each: getattr(each, "__name__", each),
 )
 @clock.virtual
-async def test_a_guard_is_lent_when_the_step_begins_however_long_it_reads_first(
+async def test_write_deadline_counts_from_the_start_of_the_step(
     monkeypatch: pytest.MonkeyPatch, kind: str, step: Callable[[StepInput], Awaitable[Any]]
 ) -> None:
     """Temporal's timeout counts from the step's start, and the last write must end before it."""
@@ -131,7 +131,7 @@ async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = Fa
     ("made", "consents"), [("KeystoneService", _ALLOWED), ("MariaDBDatabase", _ASSIGNED)], ids=["service", "other"]
 )
 @pytest.mark.parametrize("now", [plane_with(), None], ids=["consents no more", "is gone"])
-async def test_a_guard_writes_nothing_once_the_plane_consents_no_more_but_for_a_removal(
+async def test_guard_blocks_writes_after_consent_is_withdrawn_except_in_teardown(
     made: str, consents: dict[str, Any], now: dict[str, Any] | None
 ) -> None:
     """A retry may run minutes after the reconciliation was admitted."""

@@ -16,7 +16,7 @@ from workflows.registry import REGISTRY
 DECLARED = {condition.metric: condition for kind in REGISTRY for condition in kind.conditions}
 
 
-def test_names_labels_and_buckets(told: Told) -> None:
+def test_metrics_have_the_expected_names_labels_and_buckets(told: Told) -> None:
     with pytest.raises(ValueError, match="broken"), instrument(DECLARED["KeystoneProjectProvision"]):
         raise ValueError("broken")
     samples = read(told)
@@ -55,7 +55,7 @@ def test_an_error_is_counted_by_block_and_condition(told: Told, block: str, cond
 @pytest.mark.parametrize(
     "error", [Moved("gone"), ApplicationError("waiting", category=ApplicationErrorCategory.BENIGN), None]
 )
-def test_what_is_expected_is_observed_and_not_counted(told: Told, error: Exception | None) -> None:
+def test_expected_outcomes_are_timed_but_not_counted_as_errors(told: Told, error: Exception | None) -> None:
     change = Change(told)
     try:
         with instrument(DECLARED["KeystoneProjectProvision"]):

@@ -141,7 +141,7 @@ async def holding(moment: str, folder: Path) -> AsyncIterator[Holder]:
 
 @pytest.mark.row("B03")
 @pytest.mark.parametrize("moment", MOMENTS)
-async def test_whoever_is_killed_with_a_key_in_hand_leaves_nothing(moment: str, tmp_path: Path) -> None:
+async def test_process_killed_while_holding_a_key_leaves_no_file_with_the_key(moment: str, tmp_path: Path) -> None:
     async with holding(moment, tmp_path) as holder:
         async with asyncio.timeout(30):
             await holder.halted(moment)

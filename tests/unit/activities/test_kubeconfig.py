@@ -46,7 +46,9 @@ def secret(name: str = "edge", **data: bytes) -> Object:
 
 
 @pytest.mark.parametrize("form", SAVED)
-async def test_a_kubeconfig_and_its_files_as_saved(server: ScriptedOpenBao, form: str, tmp_path: Path) -> None:
+async def test_kubeconfig_and_its_files_work_however_an_editor_saved_them(
+    server: ScriptedOpenBao, form: str, tmp_path: Path
+) -> None:
     save = SAVED[form]
     files = {name: save(pem.decode()) for name, pem in server.pair.items()}
     ca, certificate, key = (base64.encodebytes(each).decode() for each in files.values())
@@ -131,7 +133,7 @@ async def test_the_server_is_verified_as_by_kubectl(server: ScriptedOpenBao, tmp
     await logs_in(server, await target(config(server, {**other, "insecure-skip-tls-verify": True})))
 
 
-async def test_the_token_of_an_auth_provider(server: ScriptedOpenBao, tmp_path: Path) -> None:
+async def test_id_token_of_an_auth_provider_is_used(server: ScriptedOpenBao, tmp_path: Path) -> None:
     oidc = {"auth-provider": {"name": "oidc", "config": {"id-token": "a.e30.c"}}}
     (tmp_path / "config").write_text(json.dumps(config(server, user=oidc)))
     await logs_in(server, await connect_management(tmp_path / "config"), "a.e30.c")
@@ -155,7 +157,7 @@ async def test_a_pods_token_is_read_again(
 
 
 @pytest.mark.parametrize("text", ["b,a\n", "a , b,a\n", "a\nb\n", "a,\nb,\n"])
-def test_both_lists_of_a_registration_as_saved(text: str) -> None:
+def test_namespace_lists_of_a_cluster_registration_work_however_an_editor_saved_them(text: str) -> None:
     assert namespaces_of(secret(kubeconfig=b"")) is None
     for save in SAVED.values():
         both = secret(namespaces=save("openstack\n"), assignedNamespaces=save(text))
@@ -179,7 +181,7 @@ def test_both_lists_of_a_registration_as_saved(text: str) -> None:
     ],
 )
 @pytest.mark.row("U29")
-def test_an_invalid_list_refuses_the_registration(lists: dict[str, bytes], words: str) -> None:
+def test_invalid_namespace_list_refuses_the_cluster_registration(lists: dict[str, bytes], words: str) -> None:
     with pytest.raises(BadKubeconfig, match="cluster edge") as refused:
         kubeconfig_of(secret("edge", kubeconfig=b"{}", **lists))
     assert words in str(refused.value)

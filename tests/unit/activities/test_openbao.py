@@ -71,7 +71,9 @@ async def refusal(client: OpenBao, server: ScriptedOpenBao, **other: Any) -> Ope
     return caught.value
 
 
-async def test_requests_are_counted_by_method_and_answer(server: ScriptedOpenBao, client: OpenBao, told: Told) -> None:
+async def test_requests_are_counted_by_method_and_status_code(
+    server: ScriptedOpenBao, client: OpenBao, told: Told
+) -> None:
     def counted() -> Counter[tuple[str, str]]:
         families = text_string_to_metric_families(told.text())
         samples = [each for family in families for each in family.samples]
@@ -97,7 +99,9 @@ async def test_requests_are_part_of_the_steps_trace(server: ScriptedOpenBao, cli
     assert all(span.parent == step.get_span_context() for span in spans)
 
 
-async def test_a_session_logs_in_carries_its_token_and_gives_it_back(server: ScriptedOpenBao, client: OpenBao) -> None:
+async def test_session_logs_in_sends_its_token_and_revokes_it_at_the_end(
+    server: ScriptedOpenBao, client: OpenBao
+) -> None:
     wanted = role("a", "openstack")
     server.says(f"GET {ROLE}", 200, {"data": {**wanted, "default_ttl": 172800}})
     server.says(f"POST {ROLE}", 204, b"")
@@ -115,7 +119,9 @@ async def test_a_session_logs_in_carries_its_token_and_gives_it_back(server: Scr
 
 
 @pytest.mark.parametrize("mount", ["k", "k/", "/k"])
-async def test_mount_and_namespace_are_the_stores(server: ScriptedOpenBao, client: OpenBao, mount: str) -> None:
+async def test_auth_mount_and_namespace_come_from_the_secret_store(
+    server: ScriptedOpenBao, client: OpenBao, mount: str
+) -> None:
     server.says("POST /v1/auth/k/login", 200, {"auth": {"client_token": TOKEN}})
     store = {"mount": mount, "namespace": "ns", "server": f"{server.bao.server}/"}
     async with client.session(server.bao.model_copy(update=store), server.pair, soon()):
@@ -124,14 +130,18 @@ async def test_mount_and_namespace_are_the_stores(server: ScriptedOpenBao, clien
 
 
 @pytest.mark.parametrize("login", ["admin", ""])
-async def test_the_login_may_have_another_namespace(server: ScriptedOpenBao, client: OpenBao, login: str) -> None:
+async def test_login_may_use_another_openbao_namespace_than_the_requests(
+    server: ScriptedOpenBao, client: OpenBao, login: str
+) -> None:
     bao = server.bao.model_copy(update={"namespace": "ns", "auth_namespace": login})
     async with client.session(bao, server.pair, soon()) as session:
         await session.read_role(NAME)
     assert [one.headers.get("X-Vault-Namespace") for one in server.asked] == [login or None, "ns", login or None]
 
 
-async def test_token_and_certificates_as_saved(server: ScriptedOpenBao, client: OpenBao, tmp_path: Path) -> None:
+async def test_token_and_certificates_work_however_an_editor_saved_them(
+    server: ScriptedOpenBao, client: OpenBao, tmp_path: Path
+) -> None:
     for save in SAVED.values():
         (tmp_path / "token").write_bytes(save(JWT + "\n"))
         async with client.session(server.bao, {key: save(pem.decode()) for key, pem in server.pair.items()}, soon()):
@@ -148,7 +158,9 @@ async def test_a_refused_login_names_role_and_audience(
     assert "c5c3-operator must accept the worker's token (subject system:serviceaccount:a:b, audience vault)" in text
 
 
-async def test_revocation_waits_and_absence_is_done(server: ScriptedOpenBao, client: OpenBao) -> None:
+async def test_revocation_is_synchronous_and_a_missing_role_is_not_an_error(
+    server: ScriptedOpenBao, client: OpenBao
+) -> None:
     async with client.session(server.bao, server.pair, soon()) as session:
         assert await session.read_role(NAME) is None
         await session.revoke(NAME)
@@ -163,7 +175,7 @@ CREDS = f"/v1/database/mariadb/creds/{NAME}"
 
 @pytest.mark.row("M09")
 @pytest.mark.parametrize("words", ["Error 1242 (21000): Subquery returns more than 1 row", "Error 1242: Subquery"])
-async def test_whose_a_schema_is_comes_back_as_the_servers_error(
+async def test_foreign_schema_is_recognized_from_the_servers_error_message(
     server: ScriptedOpenBao, client: OpenBao, words: str
 ) -> None:
     asking = claiming("a", "key", "openstack")
@@ -188,7 +200,7 @@ async def test_whose_a_schema_is_comes_back_as_the_servers_error(
         (500, '"order.openstack.x" is not an allowed role', "c5c3-orders openbao setup-database-tenant", True),
     ],
 )
-async def test_any_other_answer_does_not_tell_whose_a_schema_is(
+async def test_unexpected_response_to_a_schema_claim_raises_an_error(
     server: ScriptedOpenBao, client: OpenBao, status: int, words: str, said: str, transient: bool
 ) -> None:
     for method in ("POST", "DELETE"):
@@ -202,7 +214,7 @@ async def test_any_other_answer_does_not_tell_whose_a_schema_is(
 
 
 @pytest.mark.row("M25")
-async def test_users_that_cannot_be_dropped_now_may_be_later(server: ScriptedOpenBao, client: OpenBao) -> None:
+async def test_failed_revocation_raises_a_transient_error(server: ScriptedOpenBao, client: OpenBao) -> None:
     path = f"/v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}"
     server.says(f"POST {path}", 400, {"errors": ["failed to revoke: dial tcp: connect: connection refused"]})
     async with client.session(server.bao, server.pair, soon()) as session:
@@ -212,7 +224,7 @@ async def test_users_that_cannot_be_dropped_now_may_be_later(server: ScriptedOpe
 
 
 @pytest.mark.row("B02")
-async def test_a_404_of_a_path_that_nobody_serves_is_an_error(server: ScriptedOpenBao, client: OpenBao) -> None:
+async def test_response_404_for_an_unmounted_path_is_an_error(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.says(f"GET {ROLE}", 404, {"errors": ["no handler for route 'database/mariadb/roles/x'"]})
     error = await refusal(client, server)
     assert error.status == 404
@@ -235,7 +247,7 @@ async def test_a_404_of_a_path_that_nobody_serves_is_an_error(server: ScriptedOp
         (307, b"", "(an empty answer)", True),
     ],
 )
-async def test_an_error_says_status_method_path_and_what_openbao_said(
+async def test_error_names_status_method_path_and_openbaos_message(
     server: ScriptedOpenBao, client: OpenBao, status: int, body: Any, words: str, transient: bool
 ) -> None:
     server.says(f"GET {ROLE}", status, body)
@@ -247,7 +259,7 @@ async def test_an_error_says_status_method_path_and_what_openbao_said(
 
 @pytest.mark.row("B01")
 @pytest.mark.parametrize("status", [307, 308])
-async def test_a_standby_sends_us_to_the_active_node_and_we_go(
+async def test_redirect_of_a_standby_is_followed_once_and_only_over_trusted_tls(
     server: ScriptedOpenBao, client: OpenBao, tmp_path: Path, status: int
 ) -> None:
     """One redirect is followed, with the same method, body, token, CA and certificate, and only over TLS."""
@@ -290,7 +302,7 @@ async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
 
 
 @pytest.mark.row("B02")
-async def test_a_403_names_the_scripts_and_an_echo_of_ours_is_cut_out(server: ScriptedOpenBao, client: OpenBao) -> None:
+async def test_errors_name_the_setup_scripts_and_redact_our_tokens(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.says(f"POST {LOGIN}", 403, {"errors": [f"permission denied for {JWT}"]})
     error = await refusal(client, server)
     assert error.transient, "OpenBao answers so, too, while it cannot reach the API server"
@@ -321,7 +333,7 @@ async def test_a_login_without_a_token_is_an_error(server: ScriptedOpenBao, clie
     assert "without a token" in str(await refusal(client, server))
 
 
-async def test_a_token_that_is_not_taken_back_is_only_logged(
+async def test_failure_to_revoke_the_token_is_only_logged(
     server: ScriptedOpenBao, client: OpenBao, caplog: pytest.LogCaptureFixture
 ) -> None:
     server.says(f"POST {REVOKE_SELF}", 500, {"errors": ["busy"]})
@@ -333,7 +345,7 @@ async def test_a_token_that_is_not_taken_back_is_only_logged(
 
 @pytest.mark.row("B03")
 @pytest.mark.parametrize("lacking", ["ca.crt", "tls.crt", "tls.key"])
-async def test_all_three_parts_of_the_certificate_or_nothing(
+async def test_incomplete_or_invalid_client_certificate_is_refused_before_any_request(
     server: ScriptedOpenBao, client: OpenBao, lacking: str
 ) -> None:
     for pair in ({k: v for k, v in server.pair.items() if k != lacking}, {**server.pair, lacking: b""}):
@@ -343,7 +355,7 @@ async def test_all_three_parts_of_the_certificate_or_nothing(
 
 
 @pytest.mark.row("B03")
-async def test_another_authority_is_not_trusted_and_plain_http_not_spoken(
+async def test_unknown_ca_wrong_host_name_and_plain_http_are_refused(
     server: ScriptedOpenBao, client: OpenBao, tmp_path: Path
 ) -> None:
     other = authority(tmp_path / "other", "ca")
@@ -362,7 +374,7 @@ async def test_another_authority_is_not_trusted_and_plain_http_not_spoken(
 
 
 @pytest.mark.row("B03")
-async def test_an_authority_that_was_renewed_under_its_name_is_another_one(
+async def test_renewed_ca_with_the_same_name_counts_as_untrusted(
     server: ScriptedOpenBao, client: OpenBao, tmp_path: Path
 ) -> None:
     renewed = authority(tmp_path / "renewed", "ca")
@@ -370,7 +382,7 @@ async def test_an_authority_that_was_renewed_under_its_name_is_another_one(
 
 
 @pytest.mark.row("B03")
-async def test_a_companys_intermediate_authority_is_enough(client: OpenBao, tmp_path: Path) -> None:
+async def test_intermediate_ca_without_its_root_is_trusted(client: OpenBao, tmp_path: Path) -> None:
     """cert-manager writes the authority that has signed into ca.crt, with or without the root above it."""
     with serving(tmp_path, intermediate=True) as server:
         async with client.session(server.bao, server.pair, soon()):
@@ -379,7 +391,9 @@ async def test_a_companys_intermediate_authority_is_enough(client: OpenBao, tmp_
 
 
 @pytest.mark.row("B03")
-async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: ScriptedOpenBao, client: OpenBao) -> None:
+async def test_refused_connection_and_unresponsive_server_fail_within_the_deadline(
+    server: ScriptedOpenBao, client: OpenBao
+) -> None:
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         nobody = Bao(server=f"https://127.0.0.1:{free.getsockname()[1]}")
@@ -394,7 +408,7 @@ async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: Scrip
 
 
 @pytest.mark.row("B03")
-async def test_an_answer_that_only_drips_is_given_up_in_time(server: ScriptedOpenBao, client: OpenBao) -> None:
+async def test_slowly_trickling_response_fails_at_the_deadline(server: ScriptedOpenBao, client: OpenBao) -> None:
     """Each byte arrives within the socket timeout, but the whole response is too slow."""
     server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
     server.drip = 0.4  # twenty seconds in all, less than a request's own limit
@@ -404,7 +418,7 @@ async def test_an_answer_that_only_drips_is_given_up_in_time(server: ScriptedOpe
 
 
 @pytest.mark.row("B03")
-async def test_a_certificate_that_has_expired_is_said_to_be(
+async def test_expired_client_certificate_is_reported_as_a_transient_error(
     server: ScriptedOpenBao, client: OpenBao, tmp_path: Path
 ) -> None:
     ended = expired(server.ca)
@@ -415,13 +429,13 @@ async def test_a_certificate_that_has_expired_is_said_to_be(
 
 
 @pytest.mark.row("B03")
-async def test_an_endless_answer_is_cut_off(server: ScriptedOpenBao, client: OpenBao) -> None:
+async def test_response_over_1_mib_is_refused(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.says(f"GET {ROLE}", 200, b"x" * (2 << 20))
     assert "longer than 1 MiB" in str(await refusal(client, server))
 
 
 @pytest.mark.row("B03")
-async def test_nothing_around_us_changes_who_we_are(
+async def test_environment_and_home_folder_do_not_change_the_clients_identity(
     server: ScriptedOpenBao, client: OpenBao, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Environment, home folder, proxies and trust stores could redirect a request or change its identity."""
@@ -453,7 +467,7 @@ async def test_nothing_around_us_changes_who_we_are(
 
 
 @pytest.mark.row("B03")
-def test_the_key_is_a_file_without_a_name_and_only_while_it_is_read(
+def test_private_key_exists_only_in_an_unnamed_file_while_it_is_loaded(
     server: ScriptedOpenBao, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The file never has a name, so a killed process leaves nothing behind."""
@@ -506,9 +520,7 @@ async def test_the_token_is_read_for_each_login(server: ScriptedOpenBao, tmp_pat
 
 
 @pytest.mark.parametrize("where", ["login", "read"])
-async def test_a_cancelled_session_gives_its_token_back_all_the_same(
-    server: ScriptedOpenBao, client: OpenBao, where: str
-) -> None:
+async def test_cancelled_session_still_revokes_its_token(server: ScriptedOpenBao, client: OpenBao, where: str) -> None:
     server.delay = 0.4
 
     async def work() -> None:

@@ -27,7 +27,7 @@ def busy(retry_after: str, code: int = 429, message: str = "") -> web.Response:
 
 
 @pytest.mark.parametrize("source", ["seconds", "date", "503", "watch", "event"])
-async def test_nothing_is_sent_during_a_pause(source: str) -> None:
+async def test_no_request_is_sent_until_retry_after_has_passed(source: str) -> None:
     async with serving() as (server, cluster):
         value = formatdate(time.time() + 200, usegmt=True) if source == "date" else "200"
         server.lists.append(busy(value, 503 if source == "503" else 429))
@@ -46,7 +46,7 @@ async def test_nothing_is_sent_during_a_pause(source: str) -> None:
 
 
 @clock.virtual
-async def test_a_short_pause_is_waited_out() -> None:
+async def test_short_retry_after_is_waited_out_within_the_request() -> None:
     async with serving() as (server, cluster):
         server.lists.append(busy("0.1"))
         assert (await cluster.list(KEYSTONE_PROJECT))["items"] == []
@@ -56,7 +56,9 @@ async def test_a_short_pause_is_waited_out() -> None:
 @pytest.mark.parametrize(
     ("value", "message"), [("200", "storage is (re)initializing"), ("soon", ""), ("0", ""), ("-1", ""), ("nan", "")]
 )
-async def test_other_kinds_continue_after_a_cold_cache_or_an_invalid_pause(value: str, message: str) -> None:
+async def test_retry_after_of_a_cold_cache_or_an_invalid_value_does_not_pause_other_kinds(
+    value: str, message: str
+) -> None:
     async with serving() as (server, cluster):
         server.lists.append(busy(value, message=message))
         with pytest.raises(ClusterError, match="429"):

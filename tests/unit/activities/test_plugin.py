@@ -54,7 +54,7 @@ def saved(plugin: Plugin, content: Object) -> Path:
     return plugin.folder / "config"
 
 
-async def test_the_cluster_is_described_on_request(server: ScriptedOpenBao, plugin: Plugin) -> None:
+async def test_plugin_gets_the_cluster_info_only_if_configured(server: ScriptedOpenBao, plugin: Plugin) -> None:
     (plugin.folder / "ca.crt").write_bytes(server.pair["ca.crt"])
     extensions = [
         {"name": "other", "extension": {"a": 1}},
@@ -73,7 +73,7 @@ async def test_the_cluster_is_described_on_request(server: ScriptedOpenBao, plug
 
 
 @pytest.mark.parametrize("token", ["", "new"])
-async def test_a_certificate_is_used_with_or_without_a_token(
+async def test_client_certificate_from_a_plugin_is_used_with_or_without_a_token(
     server: ScriptedOpenBao, plugin: Plugin, token: str
 ) -> None:
     _, certificate, key = (each.decode() for each in server.pair.values())
@@ -82,7 +82,9 @@ async def test_a_certificate_is_used_with_or_without_a_token(
     await logs_in(server, await connect_management(saved(plugin, config(server, user=user))), token or TOKEN)
 
 
-async def test_clients_share_a_run_until_its_credentials_expire(server: ScriptedOpenBao, plugin: Plugin) -> None:
+async def test_clients_share_one_plugin_run_until_its_credentials_expire(
+    server: ScriptedOpenBao, plugin: Plugin
+) -> None:
     plugin.returns(token="first", expirationTimestamp="2999-01-01T00:00:00Z")
     file = saved(plugin, config(server, user=plugin.user()))
     clusters = await asyncio.gather(connect_management(file), connect_management(file))
@@ -96,7 +98,7 @@ async def test_clients_share_a_run_until_its_credentials_expire(server: Scripted
     assert len(plugin.runs) == 2
 
 
-async def test_a_plugin_that_does_not_help_is_not_run_for_each_request(
+async def test_plugin_is_not_rerun_for_each_rejected_request(
     server: ScriptedOpenBao, plugin: Plugin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(renewal, "PAUSE_SECONDS", 0)
@@ -128,7 +130,7 @@ def printing(**output: object) -> Object:
         (printing(status={"token": TOKEN}, apiVersion="v0"), f"does not have the apiVersion {VERSION}"),
     ],
 )
-async def test_a_failure_is_explained_without_the_output(
+async def test_plugin_failure_is_explained_without_quoting_its_output(
     server: ScriptedOpenBao, plugin: Plugin, fields: Object, words: str
 ) -> None:
     with pytest.raises(BadKubeconfig) as refused:
@@ -144,7 +146,9 @@ async def test_an_unattended_plugin_has_a_time_limit(plugin: Plugin, monkeypatch
 
 
 @pytest.mark.parametrize(("mode", "interactive"), [("IfAvailable", True), ("Never", False)])
-async def test_a_program_with_a_log_prompts_on_its_terminal(plugin: Plugin, mode: str, interactive: bool) -> None:
+async def test_plugin_prompts_on_the_terminal_and_not_in_the_programs_log(
+    plugin: Plugin, mode: str, interactive: bool
+) -> None:
     user = json.dumps(plugin.user(interactiveMode=mode))
     log = plugin.folder / "log"
     async with in_terminal("-c", LOG_IN, user, "program", env=ENVIRONMENT, log=log) as terminal:
@@ -157,7 +161,7 @@ async def test_a_program_with_a_log_prompts_on_its_terminal(plugin: Plugin, mode
 
 
 @pytest.mark.parametrize("reader", ["person", "program"])
-def test_without_a_terminal_only_a_person_gets_the_prompt(plugin: Plugin, reader: str) -> None:
+def test_without_a_terminal_the_prompt_reaches_stderr_only_for_a_person(plugin: Plugin, reader: str) -> None:
     command = [sys.executable, "-c", LOG_IN, json.dumps(plugin.user()), reader]
     done = subprocess.run(command, env=ENVIRONMENT, input=b"", capture_output=True, start_new_session=True, check=True)
     assert (PROMPT in done.stderr.decode()) == (reader == "person")

@@ -32,7 +32,7 @@ class Counting(FakeApiServer):
         return {"read": self.count}
 
 
-async def test_only_a_read_sent_after_the_moment_is_shared() -> None:
+async def test_callers_share_a_read_only_if_it_was_sent_after_their_given_time() -> None:
     server, begun = Counting(), time.monotonic()
     first, second = (asyncio.create_task(server.reads.after(begun, *PLANE)) for _ in range(2))
     await asyncio.sleep(0)
@@ -41,7 +41,7 @@ async def test_only_a_read_sent_after_the_moment_is_shared() -> None:
     assert await server.reads.after(time.monotonic(), *PLANE) == {"read": 2}
 
 
-async def test_a_failure_is_not_kept() -> None:
+async def test_failed_read_is_not_cached() -> None:
     server, begun = Counting(), time.monotonic()
     server.down = True
     with pytest.raises(ClusterError):

@@ -91,7 +91,7 @@ def names_of(known: Any) -> ClusterNames:
     return ClusterNames(cast(Clusters, known), REGISTRY)
 
 
-async def test_an_order_that_two_registrations_reach_is_served_as_the_older_ones() -> None:
+async def test_order_reachable_by_two_registrations_is_served_under_the_older_name() -> None:
     cluster = Held({"reporting": "u1"})
     known = names_of(Known({"edge-1": cluster, "renamed": cluster, "other": Held({"reporting": "u2"})}))
     assert await known.names(ref("renamed"), "u1") == ("edge-1", "renamed")
@@ -99,7 +99,7 @@ async def test_an_order_that_two_registrations_reach_is_served_as_the_older_ones
     assert await known.names(ref("other"), "u2") == ("other",)
 
 
-async def test_two_clusters_are_told_apart_once() -> None:
+async def test_different_clusters_are_compared_only_once() -> None:
     other = Held({"reporting": "u2"})
     known = names_of(Known({"other": other, "edge-1": Held({"reporting": "u1"})}))
     for _ in range(3):
@@ -107,7 +107,7 @@ async def test_two_clusters_are_told_apart_once() -> None:
     assert other.gets == 1
 
 
-async def test_a_registration_that_does_not_answer_or_is_for_other_namespaces_serves_nothing() -> None:
+async def test_unreachable_or_differently_scoped_registration_does_not_count_as_an_alias() -> None:
     cluster, dead = Held({"reporting": "u1"}), Held()
     dead.down = True
     known = names_of(Known({"dead": dead, "edge-1": cluster, "renamed": cluster}, **{"edge-1": "team-b"}))
@@ -116,7 +116,7 @@ async def test_a_registration_that_does_not_answer_or_is_for_other_namespaces_se
     assert dead.gets == 1
 
 
-async def test_what_was_made_under_a_name_that_is_gone_is_the_orders() -> None:
+async def test_order_takes_over_children_made_under_a_former_name_of_its_cluster() -> None:
     known = Known({"renamed": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
     found = await names_of(known).with_children(ref("renamed"), SEEN, None)
@@ -130,7 +130,7 @@ async def test_what_was_made_under_a_name_that_is_gone_is_the_orders() -> None:
     assert await names_of(known).with_children(ref("edge-1"), SEEN, None) == ref("edge-1")
 
 
-async def test_a_paused_order_takes_no_claim() -> None:
+async def test_paused_order_does_not_take_over_the_claim_of_a_former_cluster_name() -> None:
     known = Known({"renamed": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
     paused = SEEN.model_copy(update={"paused": "by a person"})
@@ -138,7 +138,7 @@ async def test_a_paused_order_takes_no_claim() -> None:
     assert known.management.patches == []
 
 
-async def test_what_an_order_of_another_cluster_made_stays_that_ones() -> None:
+async def test_children_of_a_same_named_order_on_another_cluster_are_not_taken_over() -> None:
     known = Known({"edge-1": Held({"reporting": "u2"}), "edge-2": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
     assert await names_of(known).with_children(ref("edge-2"), SEEN, None) == ref("edge-2")
@@ -150,7 +150,7 @@ async def test_what_an_order_of_another_cluster_made_stays_that_ones() -> None:
     assert known.management.patches == []
 
 
-async def test_while_the_other_cluster_does_not_answer_nothing_is_taken() -> None:
+async def test_no_claim_is_taken_over_while_the_other_cluster_is_unreachable() -> None:
     """It may be the same one, restored elsewhere under the same uids."""
     dead = Held()
     dead.down = True

@@ -108,7 +108,7 @@ async def test_a_renewal_that_did_not_help_is_not_repeated_at_once(server: Serve
 
 
 @clock.virtual
-async def test_only_a_persons_request_outlasts_a_slow_login(server: Server) -> None:
+async def test_slow_login_renewal_times_out_a_programs_request_but_not_a_persons(server: Server) -> None:
     server.valid = server.offered = "second"
     server.renewal_seconds = 1.5 * connection.REQUEST_SECONDS
     assert await server.client(person=True).server_version() == "v1"
@@ -135,7 +135,9 @@ async def test_a_changed_current_context_or_server_is_not_followed(server: Serve
 
 
 @clock.virtual
-async def test_a_registration_is_read_again_with_its_restrictions(server: Server, tmp_path: Path) -> None:
+async def test_reread_cluster_registration_gives_a_new_token_but_may_not_run_a_plugin(
+    server: Server, tmp_path: Path
+) -> None:
     user: Object = {"token": "first"}
 
     async def get(*_: object) -> Object:

@@ -21,7 +21,9 @@ from workflows.api.kinds import KEYSTONE_PROJECT
 
 
 @clock.virtual
-async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_requests_to_an_unresponsive_target_cluster_fail_fast_until_it_recovers(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Two hundred orders on that cluster do not delay others, and one request detects its recovery."""
     monkeypatch.setattr(connection, "REQUEST_SECONDS", 0.3)
     monkeypatch.setattr(connection, "SILENT_SECONDS", 600.0)
@@ -48,7 +50,7 @@ async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: 
 
 
 @clock.virtual
-async def test_the_management_cluster_is_always_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_requests_to_the_management_cluster_never_fail_fast(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "REQUEST_SECONDS", 0.1)
     async with mute() as (server, url):
         cluster = client(url)
@@ -59,7 +61,7 @@ async def test_the_management_cluster_is_always_asked(monkeypatch: pytest.Monkey
         await cluster.close()
 
 
-async def test_a_login_that_has_ended_is_read_anew(tmp_path: Path) -> None:
+async def test_token_is_reloaded_from_the_kubeconfig_after_a_rejection(tmp_path: Path) -> None:
     """A replaced token in the kubeconfig is picked up, and a refusal is recorded."""
     valid, path = "first", tmp_path / "kubeconfig"
 
@@ -95,7 +97,9 @@ async def test_a_login_that_has_ended_is_read_anew(tmp_path: Path) -> None:
 
 
 @clock.virtual
-async def test_an_activity_is_not_retried_during_a_long_silence(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_activity_is_not_retried_once_the_cluster_has_long_been_unresponsive(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(connection, "REQUEST_SECONDS", 0.05)
     async with mute() as (_, url):
         cluster = client(url, "edge-1")

@@ -76,7 +76,7 @@ class Listener:
 
 
 @clock.virtual
-async def test_all_that_wait_in_a_place_share_one_watch(server: Server, shared: Watches) -> None:
+async def test_subscribers_of_one_kind_and_namespace_share_a_watch(server: Server, shared: Watches) -> None:
     one, other, elsewhere = Listener(), Listener(), Listener()
     shared.subscribe(*PLACE, "10", one)
     shared.subscribe(*PLACE, "10", other)
@@ -87,7 +87,7 @@ async def test_all_that_wait_in_a_place_share_one_watch(server: Server, shared: 
 
 
 @clock.virtual
-async def test_each_hears_what_came_since_its_own_version_and_nothing_older(server: Server, shared: Watches) -> None:
+async def test_subscriber_gets_only_events_after_its_own_resource_version(server: Server, shared: Watches) -> None:
     """The object may have changed since the step's write, and the watch may lag behind that write."""
     early, late, ahead = Listener(), Listener(), Listener()
     shared.subscribe(*PLACE, "10", early)
@@ -100,7 +100,7 @@ async def test_each_hears_what_came_since_its_own_version_and_nothing_older(serv
 
 
 @clock.virtual
-async def test_one_who_asks_for_what_was_before_begins_another(
+async def test_subscriber_with_a_version_older_than_the_buffer_opens_another_watch(
     server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watches, "_REMEMBERED", 2)
@@ -116,7 +116,7 @@ async def test_one_who_asks_for_what_was_before_begins_another(
 
 
 @clock.virtual
-async def test_it_is_kept_for_the_next_one_and_then_ends(
+async def test_unused_watch_is_kept_briefly_for_reuse_and_then_closed(
     server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watches, "KEPT_SECONDS", 0.1)
@@ -132,7 +132,7 @@ async def test_it_is_kept_for_the_next_one_and_then_ends(
 
 
 @clock.virtual
-async def test_nobody_goes_deaf_when_a_watch_ends(
+async def test_subscribers_keep_getting_events_after_a_watch_fails(
     server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watches, "_PAUSE_SECONDS", 0)
@@ -147,7 +147,7 @@ async def test_nobody_goes_deaf_when_a_watch_ends(
 
 
 @clock.virtual
-async def test_what_one_cannot_take_the_others_hear(server: Server, shared: Watches) -> None:
+async def test_failing_subscriber_does_not_affect_other_subscribers(server: Server, shared: Watches) -> None:
     def fails(_: Event) -> None:
         raise ValueError("an object like no other")
 

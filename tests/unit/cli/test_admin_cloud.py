@@ -63,13 +63,13 @@ def test_unusable_settings_are_refused_with_the_cause_and_without_the_password(f
     assert "s3cret" not in str(refused.value)
 
 
-def test_an_unknown_cloud_is_refused_with_the_known_ones(file):
+def test_error_for_an_unknown_cloud_lists_the_known_clouds(file):
     file.write_text(one())
     with pytest.raises(NotDone, match=r"there is no cloud 'other': .* has mine"):
         config.load("other")
 
 
-def test_a_variable_overrides_the_file_and_a_number_stays_a_password(file, monkeypatch):
+def test_variable_overrides_the_file_and_a_numeric_password_is_read_as_a_string(file, monkeypatch):
     file.write_text(one({"password": 12345}, interface="public"))
     monkeypatch.setenv("OS_INTERFACE", "internal")
     cloud = config.load("mine")

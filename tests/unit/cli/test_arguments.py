@@ -50,7 +50,7 @@ def parsed(verb: str, words: str) -> object:
         ("KeystoneProject:a/b@edge", "edge"),
     ],
 )
-def test_every_verb_takes_every_form(words: str, cluster: str) -> None:
+def test_every_command_accepts_every_way_of_naming_an_order(words: str, cluster: str) -> None:
     assert {parsed(verb, words) for verb in VERBS} == {("KeystoneProject", "a", "b", cluster)}
 
 
@@ -79,7 +79,7 @@ def test_get_stays_in_the_namespace_of_the_context_and_list_does_not() -> None:
 
 
 @pytest.mark.parametrize("words", ["ksuser/a/b password", "ksuser a/b password", "KeystoneUser:a/b password"])
-def test_a_key_follows_any_form_of_an_order(words: str) -> None:
+def test_credentials_accepts_a_key_after_any_way_of_naming_an_order(words: str) -> None:
     params = main.commands["credentials"].make_context("credentials", words.split()).params
     assert (params["order"], params["key"]) == (("KeystoneUser", "a", "b", ""), "password")
 
@@ -124,7 +124,7 @@ def test_wait_finds_the_orders_of_a_file_or_a_folder(tmp_path: Path, encoding: s
     ],
     ids=["empty", "broken", "deep", "nameless", "another namespace"],
 )
-def test_a_bad_manifest_is_described_and_not_quoted(content: str, text: str) -> None:
+def test_bad_manifest_is_reported_without_quoting_its_content(content: str, text: str) -> None:
     result = CliRunner().invoke(main, "wait -f - -n a", input=content)
     assert (result.exit_code, text in result.stderr, "s3cret" in result.stderr) == (2, True, False), result.stderr
 
@@ -140,7 +140,7 @@ def test_version_and_help_are_commands_too() -> None:
         assert (result.exit_code, result.stdout) == (0, CliRunner().invoke(main, option).stdout)
 
 
-def test_the_bootstrap_gets_its_arguments_and_returns_its_exit_code() -> None:
+def test_openbao_command_passes_on_its_arguments_and_exit_code() -> None:
     assert "c5c3-orders openbao setup-auth" in CliRunner().invoke(main, "openbao setup-auth --help").stdout
     result = CliRunner().invoke(
         main, "openbao all --url=https://b --ca=/no --cert=/no --key=/no --token-file=/no/token"
@@ -156,7 +156,7 @@ def test_kinds_and_short_names_are_those_of_registry_and_definitions() -> None:
     assert all(each["categories"] == ["c5c3"] for each in names)
 
 
-def test_durations() -> None:
+def test_durations_are_parsed_as_seconds_or_with_units() -> None:
     assert [arguments.duration(each) for each in ("0", "2.5", "1e2", "500ms", "1h1m1s")] == [0, 2.5, 100, 0.5, 3661]
 
 
@@ -193,7 +193,7 @@ def test_durations() -> None:
         ("list --context mien", 1, "no context 'mien' (its contexts: mine)"),
     ],
 )
-def test_an_error_is_a_sentence_and_json_on_request(words: str, code: int, text: str) -> None:
+def test_error_is_one_sentence_or_json_if_requested(words: str, code: int, text: str) -> None:
     result = CliRunner().invoke(main, words)
     assert (result.exit_code, result.stdout, text in result.stderr) == (code, "", True), result.stderr
     for form in ("{} -o json", "-ojson {}", "{} --output=json", "{} -o=json"):
@@ -206,13 +206,13 @@ def test_an_error_is_a_sentence_and_json_on_request(words: str, code: int, text:
     ("content", "text"),
     [("", "is empty"), ("a: b\ntoken: s3cret: [", "not valid YAML (line 2"), ("s3cret", "no clusters")],
 )
-def test_a_broken_kubeconfig_is_described_and_not_quoted(kubeconfig: Path, content: str, text: str) -> None:
+def test_broken_kubeconfig_is_reported_without_quoting_its_content(kubeconfig: Path, content: str, text: str) -> None:
     kubeconfig.write_text(content)
     result = CliRunner().invoke(main, "list")
     assert (result.exit_code, text in result.stderr, "s3cret" in result.stderr) == (1, True, False)
 
 
-def test_an_interrupt_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_keyboard_interrupt_exits_with_130_and_prints_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(**_: object) -> None:
         raise KeyboardInterrupt
 
@@ -222,7 +222,7 @@ def test_an_interrupt_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("name", ["worker", "watcher"])
-def test_the_programs_get_their_arguments(name: str) -> None:
+def test_program_commands_pass_their_arguments_to_the_program(name: str) -> None:
     result = CliRunner().invoke(main, [name, "--help"])
     assert result.exit_code == 0
     assert f"c5c3-orders {name}" in result.stdout

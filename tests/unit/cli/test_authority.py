@@ -61,7 +61,7 @@ def intermediate(folder, root):
     return pair
 
 
-def test_the_roots_of_login_and_catalog_are_kept_and_no_others(tmp_path):
+def test_only_the_roots_needed_for_login_and_catalog_are_kept(tmp_path):
     inner, outer = authority(tmp_path, "inner"), authority(tmp_path, "outer")
     path = bundle(tmp_path / "bundle.pem", outer, inner, beside=TRUST_STORE)
     with server(tmp_path, inner) as login, server(tmp_path, outer) as catalog:
@@ -79,7 +79,7 @@ def test_an_intermediate_is_kept_only_if_the_server_does_not_send_it(tmp_path):
         assert needed(path, url, url).pem == pem(root)
 
 
-def test_a_bundle_that_fits_stays_whole_if_the_catalogs_address_does_not_answer(tmp_path, capsys):
+def test_small_bundle_is_kept_whole_if_the_catalogs_address_is_unreachable(tmp_path, capsys):
     inner, outer = authority(tmp_path, "inner"), authority(tmp_path, "outer")
     small = bundle(tmp_path / "small.pem", inner, outer)
     large = bundle(tmp_path / "large.pem", inner, outer, beside=TRUST_STORE)
@@ -91,7 +91,7 @@ def test_a_bundle_that_fits_stays_whole_if_the_catalogs_address_does_not_answer(
         whole(large)
 
 
-def test_a_private_root_is_not_public_even_beside_a_public_one(tmp_path):
+def test_bundle_with_a_private_root_does_not_count_as_public(tmp_path):
     public = ssl.DER_cert_to_PEM_cert(
         ssl.create_default_context(cafile=requests.certs.where()).get_ca_certs(binary_form=True)[0]
     )

@@ -17,15 +17,15 @@ BEFORE = "Expected HTTP response code [201] when accessing [POST https://keyston
         ("<html><body><h1>503 Busy</h1>\nNo server &amp; no queue.\n</body></html>", "503 Busy No server & no queue."),
     ],
 )
-def test_a_body_is_replaced_by_its_text(body, text):
+def test_http_body_in_a_korc_message_is_replaced_by_its_text(body, text):
     assert readable(BEFORE + body) == BEFORE + text
 
 
 @pytest.mark.parametrize("body", ["", "no such domain", '{"error": {"messa', '{"error": 5}', "[1]", "[" * 2000])
-def test_a_body_of_another_form_stays(body):
+def test_unrecognized_body_is_left_unchanged(body):
     assert readable(BEFORE + body) == BEFORE + body
 
 
-def test_each_body_of_a_printed_message_is_replaced_and_cannot_control_the_terminal():
+def test_message_bodies_are_replaced_by_text_and_escape_codes_are_removed():
     message = f'{BEFORE}<html><title>Busy</title></html>\nTry later. {BEFORE}{{"error":{{"title":"\\u001b[2J"}}}}'
     assert plain(message) == f"{BEFORE}Busy Try later. {BEFORE} [2J"

@@ -34,11 +34,11 @@ def test_a_version_is_compared_by_its_numbers(version: str, state: CheckState, w
 
 
 @pytest.mark.parametrize("text", ["", "latest", "commit-ae54590", "1234567", "v2"])
-def test_other_text_is_not_a_version(text: str) -> None:
+def test_unparsable_version_produces_no_check(text: str) -> None:
     assert versions.OPENBAO.checks(text, "server") == []
 
 
-def test_nothing_is_unknown_when_every_version_was_found() -> None:
+def test_no_unknown_versions_warning_if_every_version_was_found() -> None:
     assert versions.unknown([check for each in versions.SYSTEMS for check in each.checks("1.0", "server")]) == []
 
 

@@ -40,7 +40,7 @@ def warnings(*, declared=1, request="", reason="WaitingForUser", message=""):
         ({"reason": "AccessRevoked"}, ""),
     ],
 )
-def test_the_doctor_warns(state, warning):
+def test_doctor_warns_about_orders_that_wait_for_keystone_or_a_rotation(state, warning):
     assert warnings(**state) == (f"{warning} KeystoneUser:team-a/analyst" if warning else "")
 
 

@@ -39,7 +39,7 @@ READABLE = {
 
 
 @pytest.mark.parametrize("form", READABLE)
-def test_every_order_is_found(tmp_path, form):
+def test_every_order_in_a_readable_manifest_is_found(tmp_path, form):
     assert names(tmp_path, READABLE[form]) == ["a", "b"]
 
 
@@ -73,7 +73,7 @@ def test_a_misspelt_order_is_refused(tmp_path, fields):
     ],
     ids=["no separator", "a bare list", "a leading tab"],
 )
-def test_a_file_that_would_hide_an_order_is_refused(tmp_path, text, cause):
+def test_file_in_which_an_order_could_be_missed_is_refused(tmp_path, text, cause):
     with pytest.raises(click.UsageError, match=cause):
         names(tmp_path, text)
 

@@ -56,7 +56,7 @@ def order(*conditions: tuple[str, str, str, str], deleting: bool = False) -> ord
 PROVISIONED = ("ProjectReady", "True", "ProjectProvisioned", "it is there")
 
 
-def test_a_line_says_what_keeps_an_order_and_nothing_else() -> None:
+def test_list_row_shows_the_reason_that_keeps_an_order_from_being_ready() -> None:
     ready = order(PROVISIONED, ("Ready", "True", "AllReady", "Everything."))
     assert (ready.ready, ready.reason, ready.control_plane) == (True, "AllReady", "team-a/cp")
     waits = order(("ProjectReady", "False", "WaitingForProject", "soon"),
@@ -78,12 +78,12 @@ def test_a_line_says_what_keeps_an_order_and_nothing_else() -> None:
 @pytest.mark.parametrize(
     ("seconds", "text"), [(0, "0s"), (119, "119s"), (120, "2m"), (7199, "119m"), (7200, "2h"), (172800, "2d")]
 )
-def test_an_age_reads_as_kubectl_writes_it(seconds: int, text: str) -> None:
+def test_age_is_formatted_like_kubectl(seconds: int, text: str) -> None:
     assert orders.age(NOW - timedelta(seconds=seconds), NOW) == text
 
 
 @pytest.mark.parametrize("width", [80, 160, 100_000])
-def test_a_list_fits_its_width_and_lets_no_text_out_of_its_cell(width: int) -> None:
+def test_list_fits_its_width_and_neutralizes_markup_and_escape_codes(width: int) -> None:
     message = "[red]not markup[/] \x1b[31mnot a colour\x07 " + "long " * 60
     found = orders.Listed(
         orders=(
@@ -109,7 +109,7 @@ def test_a_narrow_list_shortens_the_kind_before_the_name() -> None:
     assert out.getvalue().splitlines()[1].split()[:2] == ["ksproj", "team-a/reporting"]
 
 
-def test_children_speak_in_their_controllers_words() -> None:
+def test_child_states_are_shown_with_their_controllers_messages() -> None:
     meta = {"name": "x", "namespace": "openstack", "generation": 2, "uid": "u"}
 
     def state(kind: Any, **more: Any) -> tuple[str, str]:
@@ -134,7 +134,7 @@ def test_children_speak_in_their_controllers_words() -> None:
 
 
 @pytest.mark.parametrize("kind", ["keystoneproject", "keystoneservice", "mariadbdatabase"])
-def test_every_reason_that_is_not_good_has_a_remedy(kind: str) -> None:
+def test_every_failure_reason_has_a_remedy(kind: str) -> None:
     module = importlib.import_module(f"workflows.{kind}.reasons")
     names = {name: value for name, value in vars(module).items() if name.isupper() and isinstance(value, str)}
     bad = {value for name, value in names.items() if any(word in name for word in UNTRUE) and "DECLARED" not in name}
@@ -145,7 +145,7 @@ def test_every_reason_that_is_not_good_has_a_remedy(kind: str) -> None:
         assert any(row is not None and row.meaning for row in rows), reason
 
 
-def test_a_remedy_is_that_of_the_kind_and_the_condition() -> None:
+def test_remedy_is_looked_up_by_kind_condition_and_reason() -> None:
     own = remedies.remedy("MariaDBDatabase", "DatabaseReady", "WaitingForCredentials")
     other = remedies.remedy("MariaDBDatabase", "DeliveryReady", "WaitingForCredentials")
     shared = remedies.remedy("KeystoneService", "CatalogReady", "AuthenticationFailed")
@@ -177,7 +177,7 @@ def test_a_remedy_is_shown_unless_the_message_has_it(reason: str, remedies_shown
     assert all(each.help for each in explained), "JSON has them in any case"
 
 
-def test_the_doctor_begins_with_problems_and_counts_the_rest() -> None:
+def test_doctor_prints_problems_first_and_only_counts_passed_checks() -> None:
     checks = (ok("a", "fine"), skip("b", "unseen"), ok("a", "good"), warn("b", "odd"), fail("c", "broken", "mend it"))
     for everything in (False, True):
         out = io.StringIO()
@@ -202,7 +202,7 @@ def test_every_file_in_a_remedy_exists() -> None:
         {"account": {"passwordGeneration": 3, "lastPasswordRotation": NOW, "nextRotation": "2999-01-01T00:00:00Z"}},
     ],
 )
-def test_rotations_are_shown_under_any_of_their_names(status: Object) -> None:
+def test_rotation_times_are_shown_whatever_their_status_fields_are_called(status: Object) -> None:
     out = io.StringIO()
     found = report.Explained(workflow_id="id", order=order(), credential=report.credential_of(status))
     printing.print_report(Console(file=out, width=200), found)
@@ -210,7 +210,7 @@ def test_rotations_are_shown_under_any_of_their_names(status: Object) -> None:
     assert report.credential_of({"projectID": "1"}) is None
 
 
-def test_a_service_shows_its_application_credential_and_not_its_password() -> None:
+def test_explain_shows_a_services_application_credential_instead_of_its_password() -> None:
     live = {"credentialID": "c", "credentialGeneration": 5}
     found = report.credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
     assert found == report.credential_of(live)
@@ -223,7 +223,7 @@ async def passes(name: str) -> list[runs.Reconciliation]:
     return await runs.reconciliations_of(client, history.events)
 
 
-async def test_passes_are_read_off_real_histories() -> None:
+async def test_reconciliations_are_parsed_from_stored_histories() -> None:
     """Uses the stored histories of the replay tests."""
     (first, *_) = await passes("becomes-ready-1")
     assert "the run's start" in first.causes
@@ -244,7 +244,7 @@ async def test_passes_are_read_off_real_histories() -> None:
         assert all(step.at <= after.at for one in found for step, after in zip(one.steps, one.steps[1:], strict=False))
 
 
-def test_labels_are_read_back_as_they_were_written() -> None:
+def test_ownership_labels_are_parsed_back_into_their_order() -> None:
     for ref in (OrderRef(kind="KeystoneProject", cluster=cluster, namespace="a", name="b") for cluster in ("", "edge")):
         assert order_named(ref.kind, ownership_labels(ref)) == ref
     assert order_named("MariaDBDatabase", ownership_labels(ref)) is None
@@ -253,7 +253,7 @@ def test_labels_are_read_back_as_they_were_written() -> None:
     assert order_named("KeystoneProject", without, at_home=True) is not None
 
 
-def test_rights_are_read_off_the_manifests_as_they_are_applied() -> None:
+def test_needed_rights_are_read_from_the_manifests_for_the_given_namespace() -> None:
     management = needed_at_home("c5c3-system")
     assert len(management) > 80
     assert len(set(management)) == len(management)
@@ -270,7 +270,7 @@ def test_rights_are_read_off_the_manifests_as_they_are_applied() -> None:
     assert len(elsewhere) == len(management)
 
 
-def test_rights_on_a_target_cluster_are_asked_where_they_are_bound() -> None:
+def test_rights_on_a_target_cluster_are_checked_in_the_namespaces_where_they_are_bound() -> None:
     everywhere = needed_on_target([None], [])
     assert {each.namespace for each in everywhere} == {""}
     assert not [each for each in everywhere if each.resource == "mariadbs"]
@@ -312,7 +312,9 @@ class Bound:
     ("namespace", "asked"),
     [(None, ["team-a", "team-b"]), ("team-b", ["team-b"]), ("team-c", [])],
 )
-async def test_a_list_looks_only_where_a_registration_lets_it(namespace: str | None, asked: list[str]) -> None:
+async def test_list_reads_only_the_namespaces_that_the_cluster_registration_allows(
+    namespace: str | None, asked: list[str]
+) -> None:
     edge: Any = Bound(" team-b,team-a", "team-a", "team-b")
     found = await orders.listed(edge, [KEYSTONE_PROJECT], namespace, "edge")
     assert edge.asked == asked
@@ -320,14 +322,14 @@ async def test_a_list_looks_only_where_a_registration_lets_it(namespace: str | N
     assert found.unread == ()
 
 
-async def test_without_a_limit_a_list_looks_everywhere_and_a_refusal_is_said() -> None:
+async def test_list_without_a_namespace_limit_reads_cluster_wide_and_reports_a_refusal() -> None:
     edge: Any = Bound("", "team-a")
     found = await orders.listed(edge, [KEYSTONE_PROJECT], None, "edge")
     assert edge.asked == [None]
     assert [each.what for each in found.unread] == ["keystoneprojects"]
 
 
-def test_flags_are_the_settings_and_a_bad_one_is_a_sentence(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_flags_override_the_environment_and_a_bad_flag_is_a_usage_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("C5C3_TEMPORAL_ADDRESS", "from-the-environment:1")
     assert settings(temporal_address=None).temporal_address == "from-the-environment:1"
     told = settings(temporal_address="from-the-flag:2", temporal_namespace="other")
@@ -366,7 +368,7 @@ async def test_a_kubeconfig_is_found_as_kubectl_finds_it(tmp_path: Path, monkeyp
         await kubeconfig.connect(None, None)
 
 
-def test_of_several_kubeconfigs_the_first_word_counts_and_files_are_found_beside_each(tmp_path: Path) -> None:
+def test_first_of_several_kubeconfigs_wins_and_paths_are_relative_to_each_file(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
     user = {"client-certificate": "me.crt", "exec": {"command": "./login"}}

@@ -16,7 +16,7 @@ from tests.support.deploy.telemetry_files import ALERTS, alerts
 UNIT = Path(__file__).parent / "alerts.test.yaml"
 
 
-async def test_the_rules_are_rules(tmp_path: Path) -> None:
+async def test_promtool_accepts_the_alert_rules(tmp_path: Path) -> None:
     assert f"{len(alerts())} rules found" in await promtool("check", "rules", ALERTS)
     (tmp_path / "rules.yaml").write_text(shortened())
     assert f"{len(alerts())} rules found" in await promtool("check", "rules", tmp_path / "rules.yaml")
@@ -33,7 +33,7 @@ async def test_each_alert_fires_when_it_should_and_only_then(tmp_path: Path) -> 
     assert outcomes == {rule["alert"]: {True, False} for rule in alerts()}
 
 
-async def test_a_rule_that_never_fires_is_noticed(tmp_path: Path) -> None:
+async def test_promtool_test_fails_for_a_rule_that_never_fires(tmp_path: Path) -> None:
     shutil.copy(UNIT, tmp_path)
     (tmp_path / ALERTS.name).write_text(ALERTS.read_text().replace("> 1800", "> 18000"))
     with pytest.raises(PartError, match="failed with 1"):

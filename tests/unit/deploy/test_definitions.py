@@ -51,7 +51,7 @@ def test_every_field_is_described(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", DEFINITIONS)
-def test_a_definition_is_one_served_version_with_status(name: str) -> None:
+def test_each_crd_has_one_served_version_with_a_status_subresource(name: str) -> None:
     definition = DEFINITIONS[name]
     assert definition["kind"] == "CustomResourceDefinition"
     assert name == f"{definition['spec']['names']['plural']}.{definition['spec']['group']}"
@@ -71,7 +71,7 @@ def _lists(field: str | None) -> str:
 
 
 @pytest.mark.parametrize("name", [n for n in DEFINITIONS if not n.startswith("mariadbs.")])
-def test_the_corpus_refuses_by_every_cel_rule(name: str) -> None:
+def test_corpus_has_a_refusal_for_every_cel_rule(name: str) -> None:
     refusals = [c.refused for c in _cases(name) if c.refused]
     rules = {r["message"] for _, s in schemas(root(DEFINITIONS[name])) for r in s.get("x-kubernetes-validations", ())}
     unproven = [message for message in rules if not any(r in message for r in refusals)]
@@ -79,7 +79,7 @@ def test_the_corpus_refuses_by_every_cel_rule(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", [n for n in DEFINITIONS if n.startswith(("keystone", "mariadbdatabases."))])
-def test_the_corpus_refuses_by_every_value_rule_of_an_order(name: str) -> None:
+def test_corpus_has_a_refusal_for_every_schema_constraint_of_a_spec(name: str) -> None:
     refused = {
         (_lists(c.field), word) for c in _cases(name) for word in WORDS.values() if c.refused and word in c.refused
     }
@@ -115,7 +115,7 @@ def test_no_right_is_a_wildcard(file: Path) -> None:
 
 
 @pytest.mark.parametrize("file", RIGHTS, ids=lambda f: f.name)
-def test_secrets_are_for_the_one_role_that_serves_orders(file: Path) -> None:
+def test_only_the_role_that_serves_orders_may_access_secrets(file: Path) -> None:
     """Passwords and credentials are delivered wherever an order lives."""
     touching = {
         (document["kind"], document["metadata"]["name"], tuple(rule["resources"]))
@@ -128,7 +128,7 @@ def test_secrets_are_for_the_one_role_that_serves_orders(file: Path) -> None:
 
 
 @pytest.mark.parametrize("file", RIGHTS, ids=lambda f: f.name)
-def test_every_right_says_which_step_needs_it(file: Path) -> None:
+def test_every_rbac_rule_has_a_comment(file: Path) -> None:
     lines = file.read_text().splitlines()
     bare = [
         n + 1
@@ -139,7 +139,7 @@ def test_every_right_says_which_step_needs_it(file: Path) -> None:
 
 
 @pytest.mark.parametrize("file", RIGHTS, ids=lambda f: f.name)
-def test_every_binding_is_to_a_role_and_an_account_of_the_file(file: Path) -> None:
+def test_every_binding_refers_to_a_role_and_an_account_in_the_same_file(file: Path) -> None:
     made: set[tuple[Any, ...]] = {
         (d["kind"], d["metadata"]["name"], d["metadata"].get("namespace")) for d in load(file)
     }
@@ -152,6 +152,6 @@ def test_every_binding_is_to_a_role_and_an_account_of_the_file(file: Path) -> No
             assert (subject["kind"], subject["name"], subject["namespace"]) in made
 
 
-def test_nothing_names_this_machine() -> None:
+def test_no_manifest_contains_a_local_path() -> None:
     for file in DEPLOY.rglob("*.yaml"):
         assert not re.search(r"/(work|root|home|tmp)/", file.read_text()), file

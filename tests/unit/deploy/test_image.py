@@ -21,7 +21,7 @@ def pins(lock: Path) -> dict[str, tuple[str, frozenset[str]]]:
     return {name: (version, frozenset(re.findall(r"sha256:\w+", hashes))) for name, version, hashes in found}
 
 
-def test_the_image_installs_what_the_product_needs_and_is_tested_with() -> None:
+def test_image_lock_has_exactly_the_products_dependencies_at_the_tested_versions() -> None:
     """The closure of the product's own dependencies, each at the version and hash of the lock that tests run on."""
     locked, all_ = pins(LOCK), pins(ROOT / "requirements.lock")
     assert {name: all_.get(name) for name in locked} == locked
@@ -39,7 +39,7 @@ def test_the_image_installs_what_the_product_needs_and_is_tested_with() -> None:
     assert wanted == {name.lower().replace("_", "-").replace(".", "-") for name in locked}
 
 
-def test_the_image_holds_no_more_of_us_than_what_is_run() -> None:
+def test_image_copies_only_the_files_that_it_runs() -> None:
     """Packages are copied by name. Other files are not even in the build context."""
     copied = [rest.split()[0] for word, rest in instructions() if word == "COPY" and not rest.startswith("--from")]
     linked = [
@@ -54,7 +54,7 @@ def test_the_image_holds_no_more_of_us_than_what_is_run() -> None:
     assert users == ["65532:65532"]
 
 
-def test_a_user_without_a_passwd_entry_has_a_name_and_a_home() -> None:
+def test_image_sets_the_user_and_home_variables() -> None:
     """Temporal's server does not start without them."""
     variables = [each for word, rest in instructions() if word == "ENV" for each in rest.split()]
     assert {"USER", "HOME"} <= {each.partition("=")[0] for each in variables}
@@ -74,6 +74,6 @@ def test_the_image_has_the_temporal_that_the_tests_pin() -> None:
         ("doctor --help", "Usage: c5c3-orders doctor "),
     ],
 )
-def test_the_entry_point_takes_a_module_or_a_command(arguments: str, printed: str) -> None:
+def test_entry_point_accepts_a_module_or_a_command(arguments: str, printed: str) -> None:
     done = say([sys.executable, str(ENTRYPOINT), *arguments.split()], {"PYTHONPATH": str(ROOT)})
     assert done.stdout.startswith(printed), done.stderr

@@ -75,7 +75,7 @@ def state(client: hvac.Client) -> dict[str, Any]:
     }
 
 
-def test_running_it_again_changes_nothing(connection: Connection) -> None:
+def test_second_bootstrap_changes_nothing(connection: Connection) -> None:
     everything(connection)
     first = state(connection.client())
     everything(connection)
@@ -87,7 +87,7 @@ def test_running_it_again_changes_nothing(connection: Connection) -> None:
     )
 
 
-def test_what_others_have_made_theirs_stays_unless_told_otherwise(connection: Connection) -> None:
+def test_policies_and_roles_changed_by_others_are_kept_unless_overwrite_is_set(connection: Connection) -> None:
     """CobaltCore's OpenBao serves more than us, and its operator's role may be bound elsewhere."""
     everything(connection)
     client = connection.client()
@@ -106,7 +106,7 @@ def test_what_others_have_made_theirs_stays_unless_told_otherwise(connection: Co
     assert client.read("sys/policies/acl/eso-tenant")["data"]["policy"] != theirs
 
 
-def test_another_service_account_for_the_operator_changes_nobody_elses_login(connection: Connection) -> None:
+def test_changing_the_operators_service_account_leaves_other_logins_unchanged(connection: Connection) -> None:
     """OpenBao does not run in the cluster here: it has an authority and a reviewer's token that were given to it."""
     everything(connection)
     client, mount = connection.client(), "auth/kubernetes/management"
@@ -126,7 +126,7 @@ def test_another_service_account_for_the_operator_changes_nobody_elses_login(con
     everything(connection, overwrite=True)
 
 
-def test_a_new_reviewers_token_is_written_at_the_next_run(connection: Connection) -> None:
+def test_new_reviewer_settings_are_written_by_the_next_bootstrap(connection: Connection) -> None:
     everything(connection)
     ca = Path(connection.verify).read_text()
     Bootstrap(connection).auth(Reviewer("https://127.0.0.1:2", ca, JWT), "c5c3-operator", "c5c3-system")
@@ -135,14 +135,14 @@ def test_a_new_reviewers_token_is_written_at_the_next_run(connection: Connection
     everything(connection)
 
 
-def test_policies_speak_of_the_live_mount(connection: Connection) -> None:
+def test_policies_contain_the_accessor_of_the_live_auth_mount(connection: Connection) -> None:
     everything(connection)
     client = connection.client()
     accessor = client.read("sys/auth")["data"]["kubernetes/management/"]["accessor"]
     assert accessor in client.read("sys/policies/acl/order-db-dynamic")["data"]["policy"]
 
 
-def test_the_operator_can_do_its_work_and_no_more(connection: Connection) -> None:
+def test_operators_policy_grants_exactly_the_needed_capabilities(connection: Connection) -> None:
     everything(connection)
     client = connection.client()
     token = client.auth.token.create(policies=["c5c3-operator"], ttl="5m")["auth"]["client_token"]
@@ -158,7 +158,7 @@ def test_the_operator_can_do_its_work_and_no_more(connection: Connection) -> Non
     assert {path: sorted(seen[path]) for path in wanted} == wanted
 
 
-def test_the_operators_roles_use_the_connections_of_planes_alone(connection: Connection) -> None:
+def test_operator_can_write_roles_only_for_the_connections_of_planes(connection: Connection) -> None:
     everything(connection)
     client = connection.client()
     client.token = client.auth.token.create(policies=["c5c3-operator"], ttl="5m")["auth"]["client_token"]
@@ -185,7 +185,7 @@ def test_a_tenants_connection_and_role_are_upserted(connection: Connection) -> N
     assert (role["default_ttl"], role["max_ttl"]) == (48 * 3600, 72 * 3600)
 
 
-def test_somebody_elses_mount_is_left_alone(connection: Connection) -> None:
+def test_mount_of_another_type_is_refused(connection: Connection) -> None:
     everything(connection)
     client = connection.client()
     client.sys.disable_secrets_engine("barbican")
@@ -197,19 +197,19 @@ def test_somebody_elses_mount_is_left_alone(connection: Connection) -> None:
         client.sys.disable_secrets_engine("barbican")
 
 
-def test_a_client_without_a_certificate_is_turned_away(connection: Connection) -> None:
+def test_client_without_a_certificate_is_refused(connection: Connection) -> None:
     with pytest.raises(requests.exceptions.ConnectionError):
         requests.get(f"{connection.url}/v1/sys/health", verify=connection.verify, timeout=5)
 
 
-def test_a_wrong_token_is_one_sentence_without_it(connection: Connection) -> None:
+def test_wrong_token_gives_a_one_line_error_without_the_token(connection: Connection) -> None:
     wrong = Connection(connection.url, connection.verify, connection.cert, "s.wrongtoken")
     with pytest.raises(BootstrapError, match=r"OpenBao refused sys/mounts: .*permission denied") as caught:
         Bootstrap(wrong).secret_engines()
     assert "s.wrongtoken" not in str(caught.value)
 
 
-def test_an_absent_server_is_one_sentence(connection: Connection, tmp_path: Path) -> None:
+def test_unreachable_server_gives_a_one_line_error(connection: Connection, tmp_path: Path) -> None:
     nowhere = Connection("https://127.0.0.1:1", connection.verify, connection.cert, "x")
     with pytest.raises(BootstrapError, match="cannot be asked about sys/mounts"):
         Bootstrap(nowhere).secret_engines()
@@ -227,7 +227,7 @@ def command(to: Connection, token: Path, *words: str) -> None:
     run(parser().parse_args([*words, f"--url={to.url}", f"--namespace={to.namespace}", *files]))
 
 
-def test_the_command_prepares_a_namespace_and_prints_each_object(
+def test_command_bootstraps_an_empty_openbao_namespace_and_prints_each_object(
     empty: Connection, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (token := tmp_path / "token").write_text(f"{empty.token}\r\n", "utf-8-sig")
@@ -240,7 +240,7 @@ def test_the_command_prepares_a_namespace_and_prints_each_object(
     assert "kv-v2/" in empty.client().read("sys/mounts")["data"]
 
 
-def test_a_token_file_with_more_lines_is_refused_without_its_content(empty: Connection, tmp_path: Path) -> None:
+def test_multiline_token_file_is_refused_without_quoting_it(empty: Connection, tmp_path: Path) -> None:
     (token := tmp_path / "token").write_text(f"{empty.token}\nsecond line\n")
     with pytest.raises(BootstrapError, match="has more than one line") as caught:
         command(empty, token, "setup-policies")
@@ -253,7 +253,7 @@ def test_outside_a_cluster_the_error_names_the_options(empty: Connection) -> Non
         Bootstrap(empty).auth(Reviewer(empty.url), "c5c3-operator", "c5c3-system")
 
 
-def test_a_kv_of_version_1_is_refused(empty: Connection) -> None:
+def test_kv_version_1_mount_is_refused(empty: Connection) -> None:
     empty.client().sys.enable_secrets_engine("kv", path="kv-v2")
     with pytest.raises(BootstrapError, match="kv-v2 is mounted as kv version 1"):
         Bootstrap(empty).secret_engines()

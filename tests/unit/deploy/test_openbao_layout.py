@@ -33,7 +33,7 @@ def test_the_accessor_is_filled_in_everywhere() -> None:
         layout.policy_texts("")
 
 
-def test_the_operator_writes_roles_of_orders_revokes_them_and_nothing_else() -> None:
+def test_operators_policy_covers_only_roles_credentials_and_leases_of_orders() -> None:
     assert grants("c5c3-operator") == {
         "database/mariadb/roles/order.*": {"create", "read", "update", "delete"},
         "database/mariadb/creds/order.*": {"read"},
@@ -57,7 +57,7 @@ def test_everything_a_tenant_may_touch_is_below_its_own_namespace() -> None:
     assert not any("infrastructure" in path for path in paths)
 
 
-def test_a_delivered_account_can_be_deleted_with_its_metadata() -> None:
+def test_tenant_may_delete_an_account_backup_with_its_metadata() -> None:
     path = f"openstack/keystone/{OWN}/+/service-accounts/+"
     everything = {"create", "read", "update", "delete"}
     assert grants("eso-tenant")[f"kv-v2/data/{path}"] == everything
@@ -86,7 +86,7 @@ def test_roles_bind_one_account_each_and_live_as_long_as_their_leases() -> None:
     assert (operator.account, operator.namespace, operator.max_ttl) == ("c5c3-operator", "c5c3-system", 900)
 
 
-def test_the_operators_role_is_never_for_everybody() -> None:
+def test_operators_role_cannot_be_bound_to_all_namespaces() -> None:
     with pytest.raises(ValueError, match="never to"):
         layout.roles(operator_namespace="*")
 
@@ -130,14 +130,14 @@ def plane_of(tls: dict[str, Any]) -> Cluster:
         ({"mode": "verify-full", "caBundleSecretRef": {"name": "ca"}}, "", "PEM"),
     ],
 )
-def test_openbao_speaks_to_a_database_as_its_plane_does(tls: dict[str, Any], query: str, authority: str) -> None:
+def test_database_connection_uses_the_planes_tls_settings(tls: dict[str, Any], query: str, authority: str) -> None:
     made, password = tenant(plane_of(tls), "openstack", "cp", "127.0.0.1:3306")
     body = made.connection(password)
     assert body["connection_url"] == "{{username}}:{{password}}@tcp(127.0.0.1:3306)/" + query
     assert (body["tls_ca"], body["tls_server_name"]) == (authority, "maria-primary.openstack.svc" if authority else "")
 
 
-def test_openbao_reaches_a_database_where_it_accepts_writes() -> None:
+def test_database_connection_uses_the_primarys_address() -> None:
     made, _ = tenant(plane_of({}), "openstack", "cp", None)
     assert made.address == "maria-primary.openstack.svc:3307"
 
@@ -149,22 +149,22 @@ def test_openbao_reaches_a_database_where_it_accepts_writes() -> None:
         ({"mode": "require", "caBundleSecretRef": {"name": "empty"}}, "openstack/empty has no key ca.crt"),
     ],
 )
-def test_an_authority_that_is_not_there_is_one_sentence(tls: dict[str, Any], said: str) -> None:
+def test_missing_database_ca_gives_a_one_line_error(tls: dict[str, Any], said: str) -> None:
     with pytest.raises(BootstrapError, match=said):
         tenant(plane_of(tls), "openstack", "cp", None)
 
 
-def test_an_underscore_in_a_grant_is_no_wildcard() -> None:
+def test_underscore_in_a_grant_is_not_a_wildcard() -> None:
     statements = layout.Tenant("openstack", "openstack", "x:1", "key_stone").role()["creation_statements"]
     assert statements[1] == "GRANT ALL PRIVILEGES ON `key\\_stone`.* TO '{{name}}'@'%';"
 
 
-def test_outside_the_cluster_the_reviewer_is_named() -> None:
+def test_explicit_token_reviewer_disables_openbaos_local_ca_and_jwt() -> None:
     assert Reviewer().body() == {"kubernetes_host": "https://kubernetes.default.svc"}
     assert Reviewer("https://there", "CA", "JWT").body()["disable_local_ca_jwt"] is True
 
 
-def test_a_connection_prints_no_token() -> None:
+def test_repr_of_a_connection_hides_the_token() -> None:
     assert "hvs." not in repr(Connection("https://bao", "ca", ("crt", "key"), "hvs.secret"))
 
 
@@ -174,7 +174,9 @@ def test_the_command_line_takes_no_token() -> None:
     assert {"url", "ca", "cert", "key", "token_file"} <= set(options)
 
 
-def test_an_absent_file_is_one_sentence(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_token_file_exits_with_an_error_that_names_it(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     argv = ["x", "setup-policies", "--url=https://b", "--ca=/no", "--cert=/no", "--key=/no", "--token-file=/no/token"]
     monkeypatch.setattr("sys.argv", argv)
     assert main() == 1
@@ -182,7 +184,7 @@ def test_an_absent_file_is_one_sentence(monkeypatch: pytest.MonkeyPatch, capsys:
 
 
 @pytest.mark.parametrize(("length", "long"), [(38, True), (39, False), (63, False)])
-def test_a_tenants_certificate_has_a_name_that_cert_manager_takes(length: int, long: bool) -> None:
+def test_common_name_of_a_tenants_certificate_fits_64_characters(length: int, long: bool) -> None:
     namespace = "n" * length
     (certificate,) = [each for each in tenant_store(namespace, "https://b") if each["kind"] == "Certificate"]
     name = certificate["spec"]["commonName"]

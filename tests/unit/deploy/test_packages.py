@@ -68,7 +68,9 @@ def test_a_version_with_build_metadata_gives_valid_labels(
 
 @both_charts
 @pytest.mark.parametrize("as_text", [False, True], ids=["dropped as by Flux", "written as by Git on Windows"])
-def test_a_chart_without_its_links_names_the_remedy(helm: Helm, chart: Path, as_text: bool, tmp_path: Path) -> None:
+def test_chart_with_broken_symlinks_is_refused_with_a_remedy(
+    helm: Helm, chart: Path, as_text: bool, tmp_path: Path
+) -> None:
     copy = shutil.copytree(chart, tmp_path / "chart", symlinks=True)
     for link in [each for each in copy.rglob("*") if each.is_symlink()]:
         target = link.readlink()

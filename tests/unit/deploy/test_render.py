@@ -115,16 +115,16 @@ SOME: Object = {"assignedNamespaces": ["team-a", "team-b"], "keystoneNamespaces"
 
 
 @pytest.mark.parametrize("values", SETS.values(), ids=SETS)
-def test_helm_lints_it(helm: Helm, values: Object) -> None:
+def test_helm_lint_accepts_the_chart(helm: Helm, values: Object) -> None:
     helm.run("lint", "--strict", PRODUCT, values=values)
 
 
-def test_helm_lints_the_chart_of_target_clusters(helm: Helm) -> None:
+def test_helm_lint_accepts_the_target_cluster_chart(helm: Helm) -> None:
     helm.run("lint", "--strict", ACCESS, values=SOME)
 
 
 @pytest.mark.parametrize("values", SETS.values(), ids=SETS)
-def test_the_programs_take_every_variable(
+def test_programs_accept_every_environment_variable_that_the_chart_renders(
     helm: Helm, values: Object, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The environment of each pod, read by the program's own settings; where it names a file, there is one."""
@@ -220,7 +220,7 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
     return {name: found.get(name, default) for name, default in defaults.items() if "token_file" not in name}
 
 
-def test_every_setting_can_be_set_but_those_that_must_not(helm: Helm) -> None:
+def test_chart_can_set_every_setting_except_the_excluded_ones(helm: Helm) -> None:
     variants = [named(helm.render(PRODUCT, values)) for values in (merged(EVERYTHING, ENCRYPTED), SETS["planes"])]
     for program, settings in (("worker", WorkerSettings), ("watcher", WatcherSettings)):
         told = [name for rendered in variants for name in variables(rendered["Deployment", f"c5c3-orders-{program}"])]
@@ -228,7 +228,7 @@ def test_every_setting_can_be_set_but_those_that_must_not(helm: Helm) -> None:
         assert ours == settings.model_fields.keys() - NEVER.keys()
 
 
-def test_a_token_for_openbao_alone_is_asked_for_by_its_audience(helm: Helm) -> None:
+def test_openbao_token_is_projected_with_its_own_audience(helm: Helm) -> None:
     deployment = named(helm.render(PRODUCT, EVERYTHING))["Deployment", "c5c3-orders-worker"]
     folder, file = variables(deployment)["C5C3_SERVICE_ACCOUNT_TOKEN_FILE"].rsplit("/", 1)
     assert secrets_of(deployment)[folder] == "openbao"
@@ -236,7 +236,7 @@ def test_a_token_for_openbao_alone_is_asked_for_by_its_audience(helm: Helm) -> N
     assert volume["projected"]["sources"][0]["serviceAccountToken"]["path"] == file
 
 
-def test_the_guard_runs_where_the_watcher_does_and_reaches_what_it_reaches(helm: Helm) -> None:
+def test_uninstall_guard_shares_the_watchers_scheduling_env_and_volumes(helm: Helm) -> None:
     rendered = named(helm.render(PRODUCT, EVERYTHING))
     guard = rendered["Job", "c5c3-orders-uninstall"]["spec"]["template"]["spec"]
     watcher = rendered["Deployment", "c5c3-orders-watcher"]["spec"]["template"]["spec"]
@@ -247,7 +247,7 @@ def test_the_guard_runs_where_the_watcher_does_and_reaches_what_it_reaches(helm:
     assert EVERYTHING["watcher"]["extraVolumeMounts"][0] in guard["containers"][0]["volumeMounts"]
 
 
-def test_the_guard_takes_resources_labels_and_annotations(helm: Helm) -> None:
+def test_uninstall_guard_takes_resources_labels_and_annotations(helm: Helm) -> None:
     labels, annotations = {"sidecar.istio.io/inject": "false"}, {"linkerd.io/inject": "disabled"}
     guard = {"resources": {"limits": {"memory": "1Gi"}}, "podLabels": labels, "podAnnotations": annotations}
     rendered = named(helm.render(PRODUCT, {**NEEDED, "uninstallGuard": guard}))
@@ -257,7 +257,7 @@ def test_the_guard_takes_resources_labels_and_annotations(helm: Helm) -> None:
     assert pod["metadata"]["annotations"] == annotations
 
 
-def test_the_notes_say_how_to_go_on(helm: Helm, tmp_path: Path) -> None:
+def test_notes_give_the_rollback_and_set_current_version_commands(helm: Helm, tmp_path: Path) -> None:
     """The rollback command names the revision, because Helm otherwise goes to the previous one."""
     said = notes(helm, EVERYTHING, tmp_path / "versioned")
     assert "helm rollback c5c3-orders 1 --namespace c5c3-system" in said
@@ -265,7 +265,7 @@ def test_the_notes_say_how_to_go_on(helm: Helm, tmp_path: Path) -> None:
     assert "set-current-version" not in notes(helm, NEEDED, tmp_path / "plain")
 
 
-def test_keys_of_encryption_are_files_of_a_secret(helm: Helm) -> None:
+def test_encryption_keys_are_mounted_from_a_secret(helm: Helm) -> None:
     rendered = named(helm.render(PRODUCT, merged(NEEDED, ENCRYPTED)))
     for program in ("worker", "watcher"):
         deployment = rendered["Deployment", f"c5c3-orders-{program}"]
@@ -274,7 +274,7 @@ def test_keys_of_encryption_are_files_of_a_secret(helm: Helm) -> None:
         assert secrets_of(deployment)[told["C5C3_PAYLOAD_KEYS_DIR"]] == "payload-keys"
 
 
-def test_a_pod_writes_nowhere_but_to_memory_and_is_nobody(helm: Helm) -> None:
+def test_pods_run_as_non_root_and_write_only_to_memory(helm: Helm) -> None:
     rendered = helm.render(PRODUCT, EVERYTHING)
     pods = [one["spec"]["template"]["spec"] for one in rendered if one["kind"] in ("Deployment", "Job")]
     assert len(pods) == 3
@@ -294,13 +294,13 @@ def test_a_pod_writes_nowhere_but_to_memory_and_is_nobody(helm: Helm) -> None:
         assert container["resources"]["limits"]["memory"]
 
 
-def test_a_worker_has_longer_to_end_than_its_steps(helm: Helm) -> None:
+def test_workers_termination_grace_period_exceeds_that_of_its_steps(helm: Helm) -> None:
     for values, least in ((NEEDED, 30), (EVERYTHING, 90)):
         pod = named(helm.render(PRODUCT, values))["Deployment", "c5c3-orders-worker"]["spec"]["template"]["spec"]
         assert pod["terminationGracePeriodSeconds"] > least + 10  # plus the time for a cancelled step
 
 
-def test_what_is_rendered_with_served_planes_is_what_the_local_stack_applies(helm: Helm) -> None:
+def test_chart_with_served_planes_renders_what_the_local_stack_applies(helm: Helm) -> None:
     """Except for Helm's labels and annotations, and the namespace that Helm creates."""
     rendered = named(helm.render(PRODUCT, merged(SETS["planes"], UNPROTECTED)))
     files = [*operator.manifests("management"), DEPLOY / "crds" / "upstream" / "controlplanes.yaml"]
@@ -311,7 +311,7 @@ def test_what_is_rendered_with_served_planes_is_what_the_local_stack_applies(hel
     assert {key for key in rendered if key[0] in theirs} == applied.keys() - {("Namespace", "c5c3-clusters")}
 
 
-def test_the_definition_of_planes_and_their_rights_come_only_with_the_setting(helm: Helm) -> None:
+def test_controlplane_crd_and_rights_are_rendered_only_if_planes_are_served(helm: Helm) -> None:
     def added(values: Object) -> set[tuple[str, str]]:
         return named(helm.render(PRODUCT, merged(NEEDED, values))).keys() - named(helm.render(PRODUCT, NEEDED)).keys()
 
@@ -326,7 +326,7 @@ def test_the_definition_of_planes_and_their_rights_come_only_with_the_setting(he
     assert added(merged(PLANES, UNPROTECTED)) == served | role("c5c3-orders-stores")
 
 
-def test_the_same_holds_on_a_target_cluster_with_rights_in_every_namespace(helm: Helm) -> None:
+def test_target_cluster_chart_renders_what_the_local_stack_applies(helm: Helm) -> None:
     rendered = named(helm.render(ACCESS, {"everyNamespace": True, "tokenSecret": {"create": False}}))
     applied = named([one for file in operator.manifests("target") for one in yaml.safe_load_all(file.read_text())])
     applied.pop(("Namespace", "c5c3-system"))
@@ -362,7 +362,7 @@ def test_rights_on_a_target_cluster_are_bound_where_orders_are_served(helm: Helm
             assert one["subjects"] == [{"kind": "ServiceAccount", "name": "c5c3-operator", "namespace": "c5c3-system"}]
 
 
-def test_other_names_are_other_names_everywhere(helm: Helm) -> None:
+def test_custom_account_and_namespace_names_replace_the_defaults_everywhere(helm: Helm) -> None:
     values = merged(NEEDED, {"serviceAccount": {"name": "mine"}, "clustersNamespace": {"name": "clusters"}})
     rendered = helm.render(PRODUCT, values, namespace="elsewhere")
     text = yaml.safe_dump([one for one in rendered if one["kind"] != "CustomResourceDefinition"])
@@ -387,7 +387,7 @@ def test_the_audit_resyncs_with_an_account_of_its_own(helm: Helm) -> None:
     assert job({"rbac": {"create": False}}) == (["audit", "--resync"], "c5c3-operator", set())
 
 
-def test_egress_is_open_to_what_the_values_name(helm: Helm) -> None:
+def test_network_policy_allows_egress_to_the_ports_in_the_values(helm: Helm) -> None:
     policy = named(helm.render(PRODUCT, EVERYTHING))["NetworkPolicy", "c5c3-orders"]["spec"]
     ports = {port["port"] for rule in policy["egress"] for port in rule["ports"]}
     assert ports == {5353, 443, 6443, 8200, 7233, 4318, 3128, 5671, 5672, 15671, 15672}
@@ -395,7 +395,7 @@ def test_egress_is_open_to_what_the_values_name(helm: Helm) -> None:
 
 
 @pytest.mark.parametrize(("scheme", "port"), [("http", 80), ("https", 443)])
-def test_a_collector_without_a_port_is_reached_by_its_scheme(helm: Helm, scheme: str, port: int) -> None:
+def test_network_policy_derives_the_collectors_port_from_its_scheme(helm: Helm, scheme: str, port: int) -> None:
     """Even if no API server listens on 443. No port is listed twice."""
     ports = {"apiServerPorts": [6443, 7233], "rabbitMQPorts": []}
     values = {"otlp": {"endpoint": f"{scheme}://collector/"}, "networkPolicy": ports}
@@ -404,14 +404,14 @@ def test_a_collector_without_a_port_is_reached_by_its_scheme(helm: Helm, scheme:
 
 
 @pytest.mark.parametrize(("url", "port"), [("https://bao:8443/", 8443), ("http://bao", 80), ("https://[fd00::1]", 443)])
-def test_the_port_of_the_planes_openbao_is_open(helm: Helm, url: str, port: int) -> None:
+def test_network_policy_allows_the_port_of_the_planes_openbao(helm: Helm, url: str, port: int) -> None:
     closed = {"apiServerPorts": [], "rabbitMQPorts": [], "openBaoPorts": []}
     values = {"planes": {"serve": ["my-cloud"], "openBaoURL": url}, "networkPolicy": closed}
     policy = named(helm.render(PRODUCT, merged(NEEDED, values)))["NetworkPolicy", "c5c3-orders"]["spec"]
     assert [each["port"] for each in policy["egress"][1]["ports"]] == [7233, port]
 
 
-def test_rules_and_dashboard_are_the_files(helm: Helm) -> None:
+def test_rendered_rules_and_dashboard_equal_their_source_files(helm: Helm) -> None:
     rendered = named(helm.render(PRODUCT, EVERYTHING))
     rules = rendered["PrometheusRule", "c5c3-orders"]["spec"]
     alerts = (PRODUCT / "files" / "alerts.yaml").read_text()

@@ -100,7 +100,7 @@ def test_the_pod_takes_over_only_on_request(helm: Helm, standalone) -> None:
 
 
 @pytest.mark.parametrize("program", ["worker", "watcher"])
-def test_no_replicas_of_a_program_stop_the_pod(helm: Helm, program: str) -> None:
+def test_zero_replicas_of_either_program_stop_the_pod(helm: Helm, program: str) -> None:
     assert named(helm.render(PRODUCT, {**LEAST, program: {"replicas": 0}}))[POD]["spec"]["replicas"] == 0
 
 
@@ -114,7 +114,7 @@ def test_no_replicas_of_a_program_stop_the_pod(helm: Helm, program: str) -> None
         ({"apiKey": {"secretName": "key"}}, False),
     ],
 )
-def test_the_notes_warn_about_an_open_external_temporal(
+def test_notes_warn_about_an_external_temporal_without_tls(
     helm: Helm, temporal: Object, warns: bool, tmp_path: Path
 ) -> None:
     text = notes(helm, merged(NEEDED, {"temporal": temporal}), tmp_path / "chart")

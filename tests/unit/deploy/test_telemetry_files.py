@@ -13,13 +13,13 @@ from workflows.registry import REGISTRY, with_planes
 ENTRIES = re.findall(r"^## (\w+)$", RUNBOOK.read_text(), re.MULTILINE)
 
 
-def test_every_alert_has_its_entry_and_every_entry_its_alert() -> None:
+def test_alerts_and_runbook_entries_match_one_to_one() -> None:
     names = [rule["alert"] for rule in alerts()]
     assert len(names) == len(set(names)) > 0
     assert sorted(names) == sorted(ENTRIES)
 
 
-def test_every_alert_says_how_bad_it_is_what_it_means_and_where_to_read_on() -> None:
+def test_every_alert_has_a_severity_a_description_and_a_runbook_link() -> None:
     for rule in alerts():
         assert rule["labels"]["severity"] in ("critical", "warning"), rule["alert"]
         notes = rule["annotations"]
@@ -28,20 +28,20 @@ def test_every_alert_says_how_bad_it_is_what_it_means_and_where_to_read_on() -> 
         assert rule["for"]
 
 
-def test_every_entry_says_what_it_means_what_to_look_at_and_what_helps() -> None:
+def test_every_runbook_entry_has_its_three_sections() -> None:
     for entry in re.split(r"^## (?=\w+$)", RUNBOOK.read_text(), flags=re.MULTILINE)[1:]:
         parts: list[str] = re.findall(r"^\*\*(\w+):\*\*", entry, re.MULTILINE)
         assert parts == ["Means", "Look", "Helps"], entry
 
 
-def test_every_metric_that_is_read_is_documented() -> None:
+def test_every_metric_used_by_an_alert_or_the_dashboard_is_documented() -> None:
     known = documented().keys()
     for name, expression in [*((rule["alert"], rule["expr"]) for rule in alerts()), *dashboard()]:
         assert named_in(expression) <= known, name
         assert named_in(expression), f"{name} reads no metric"
 
 
-def test_the_reasons_that_raise_no_alarm_are_reasons() -> None:
+def test_stuck_order_alert_excludes_exactly_the_expected_reasons() -> None:
     (stuck,) = [rule["expr"] for rule in alerts() if rule["alert"] == "C5C3OrderStuck"]
     (pattern,) = re.findall(r'reason!~"([^"]+)"', stuck)
     theirs = {reason for reason in reasons_of(REGISTRY) if re.fullmatch(pattern, reason)}
@@ -66,7 +66,7 @@ def test_the_alert_on_failing_runs_covers_every_workflow_type() -> None:
         assert [type_ for type_ in types if not re.fullmatch(pattern, type_)] == []
 
 
-def test_the_dashboard_is_one_that_grafana_takes() -> None:
+def test_dashboard_has_unique_panel_ids_a_valid_grid_and_a_datasource() -> None:
     told = json.loads(DASHBOARD.read_text())
     ids = [panel["id"] for panel in told["panels"]]
     assert len(ids) == len(set(ids))

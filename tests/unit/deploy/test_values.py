@@ -36,7 +36,7 @@ def snake(name: str) -> str:
 
 
 @pytest.mark.parametrize(("program", "settings"), [("worker", WorkerSettings), ("watcher", WatcherSettings)])
-def test_every_setting_of_a_program_alone_is_a_value_with_the_same_limits(
+def test_each_program_specific_setting_is_a_chart_value_with_the_same_limits(
     program: str, settings: type[ConnectionSettings]
 ) -> None:
     fields = settings.model_fields.keys() - ConnectionSettings.model_fields.keys() - OWN[program]
@@ -50,7 +50,7 @@ def test_every_setting_of_a_program_alone_is_a_value_with_the_same_limits(
 
 
 @pytest.mark.parametrize("chart", [PRODUCT, ACCESS], ids=lambda chart: chart.name)
-def test_the_schema_knows_every_value_and_nothing_else(chart: Any) -> None:
+def test_values_schema_and_values_yaml_have_the_same_keys(chart: Any) -> None:
     """An object of the schema is closed, unless its keys are Kubernetes' own."""
 
     def compare(schema: dict[str, Any], values: dict[str, Any], where: str) -> None:
@@ -65,7 +65,7 @@ def test_the_schema_knows_every_value_and_nothing_else(chart: Any) -> None:
     compare(SCHEMAS[chart], yaml.safe_load((chart / "values.yaml").read_text()), chart.name)
 
 
-def test_both_charts_hold_the_kinds_and_the_rights_themselves() -> None:
+def test_charts_link_to_the_crds_and_rbac_files_in_deploy() -> None:
     """They are links, and so are never older than what the local stack applies."""
     assert (PRODUCT / "files" / "crds").resolve() == DEPLOY / "crds"
     assert (PRODUCT / "files" / "rights.yaml").resolve() == DEPLOY / "rbac" / "management.yaml"

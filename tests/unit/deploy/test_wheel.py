@@ -43,13 +43,13 @@ def contents(folder: Path) -> dict[Path, bytes]:
     return {file.relative_to(folder): file.read_bytes() for file in files if "__pycache__" not in file.parts}
 
 
-def test_it_installs_only_under_its_own_name_and_has_the_licence(site: Path) -> None:
+def test_wheel_installs_only_under_its_own_name_and_has_the_licence(site: Path) -> None:
     (metadata,) = site.glob("c5c3_orders-*.dist-info")
     assert {each.name for each in site.iterdir()} == {"c5c3_orders", "zz_c5c3_orders.pth", metadata.name}
     assert "Apache License" in (metadata / "licenses" / "LICENSE").read_text()
 
 
-def test_it_has_code_manifests_and_pages_with_links_resolved(site: Path) -> None:
+def test_wheel_has_code_manifests_and_pages_with_links_resolved(site: Path) -> None:
     for folder in (*PACKAGES, *(f"deploy/{each}" for each in DEPLOYED), "docs/kinds"):
         assert contents(site / "c5c3_orders" / folder) == contents(ROOT / folder), folder
 
@@ -59,7 +59,7 @@ def test_clients_import_workflows_by_their_plain_names(site: Path) -> None:
     assert Path(found).is_relative_to(site)
 
 
-def test_other_packages_keep_their_names(crowded: Path) -> None:
+def test_other_packages_of_the_same_names_take_precedence(crowded: Path) -> None:
     assert python(crowded, f"print(*{{__import__(name).OWNER for name in {PACKAGES}}})") == "theirs"
 
 
@@ -71,7 +71,7 @@ def test_plain_folders_called_deploy_and_docs_stay_importable(site: Path) -> Non
 
 
 @pytest.mark.parametrize("command", ["c5c3-orders", "c5c3-orders-openbao"])
-def test_the_commands_run_beside_other_packages(crowded: Path, command: str) -> None:
+def test_wheels_commands_run_beside_other_packages_of_the_same_names(crowded: Path, command: str) -> None:
     (metadata,) = crowded.glob("*.dist-info")
     entry = Distribution.at(metadata).entry_points[command]
     usage = python(crowded, f"from {entry.module} import {entry.attr} as main; main()", "--help")

@@ -55,7 +55,7 @@ def test_every_rule_of_a_definition_is_shown(plural: str) -> None:
 
 
 @pytest.mark.parametrize("plural", PLURALS)
-def test_every_kind_of_ours_has_a_page_with_all_of_it(plural: str) -> None:
+def test_every_kind_has_a_page_with_its_generated_fields_and_rules(plural: str) -> None:
     text = "".join(page.read_text() for page in (ROOT / "docs" / "kinds").glob("*.md"))
     assert f"generated: fields {plural} spec" in text
     assert f"generated: rules {plural}" in text
@@ -83,7 +83,7 @@ def test_every_setting_is_in_one_table() -> None:
     assert all(f"generated: settings {part}" in page for part in ("both", "worker", "watcher"))
 
 
-def test_a_settings_row_says_default_and_bounds() -> None:
+def test_settings_row_shows_default_and_bounds() -> None:
     (row,) = [row for row in rows(generate.settings("worker")) if row[0] == "`C5C3_MAX_CONCURRENT_ACTIVITIES`"]
     assert row[1:] == ["`16`", "How many steps run at once.", "from 1 to 10000"]
 

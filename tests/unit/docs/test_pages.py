@@ -14,7 +14,7 @@ from tests.support.pages import anchors, blocks, links, pages
 
 
 @pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_link_leads_somewhere(page: Path) -> None:
+def test_every_internal_link_resolves(page: Path) -> None:
     """External links are not followed, because tests contact no outside servers."""
     lost = []
     for link in links(page):
@@ -28,7 +28,7 @@ def test_every_link_leads_somewhere(page: Path) -> None:
 
 
 @pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_manifest_is_one_or_is_marked_as_a_fragment(page: Path) -> None:
+def test_every_yaml_block_is_a_whole_manifest_or_marked_as_a_fragment(page: Path) -> None:
     for block in blocks(page, "yaml"):
         for body in yaml.safe_load_all(block.text):
             whole = isinstance(body, dict) and {"apiVersion", "kind", "metadata"} <= body.keys()
@@ -36,14 +36,14 @@ def test_every_manifest_is_one_or_is_marked_as_a_fragment(page: Path) -> None:
 
 
 @pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))
-def test_commands_are_written_so_that_they_are_run(page: Path) -> None:
+def test_shell_blocks_are_tagged_sh_and_exclusions_give_a_reason(page: Path) -> None:
     """A block with another language tag would never run. An exclusion needs a reason."""
     for language in ("bash", "shell", "console"):
         assert blocks(page, language) == [], f"{page.name}: write sh"
     assert all(block.excused is None or len(block.excused) > 15 for block in blocks(page, "sh"))
 
 
-def test_the_build_has_no_warning(tmp_path: Path) -> None:
+def test_sphinx_build_has_no_warning(tmp_path: Path) -> None:
     argv = [sys.executable, "-m", "sphinx", "-W", "--keep-going", "-q", "-b", "html", "docs", str(tmp_path / "html")]
     done = subprocess.run(
         [*argv, "-d", str(tmp_path / "doctrees")], cwd=ROOT, capture_output=True, text=True, timeout=240, check=False

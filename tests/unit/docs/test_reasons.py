@@ -195,7 +195,7 @@ def test_explain_finds_the_row_of_each_kind_and_condition() -> None:
         assert advice.startswith(found.help.format_map(PLACEHOLDERS)), key  # a link may follow
 
 
-def test_every_constant_of_a_kind_is_used() -> None:
+def test_every_reason_constant_of_a_kind_is_used() -> None:
     """An unused constant could otherwise stay in the page unnoticed."""
     said = {(kind, reason) for kind, _, reason in written()}
     for kind, name in KINDS.items():
@@ -208,7 +208,7 @@ def test_every_constant_of_a_kind_is_used() -> None:
         assert unused == set()
 
 
-def test_every_row_says_what_it_means_and_every_trouble_who_can_mend_it() -> None:
+def test_every_reason_has_a_meaning_and_every_failure_has_an_owner_and_advice() -> None:
     true = {"AllReady", "ProjectProvisioned", "CatalogRegistered", "CatalogNotDeclared", "AccountProvisioned",
             "AccountNotDeclared", "DatabaseProvisioned", "Delivered", "UserProvisioned", "RoleAssigned",
             "CredentialMinted", "AdminCredentialReady", "VhostProvisioned", "RotationTriggered", "NoRotationNeeded",

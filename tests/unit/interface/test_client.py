@@ -25,7 +25,7 @@ from workflows import client
         ("workflows.reconcile.search", "ALL", client.search.ALL),
     ],
 )
-def test_a_former_import_gives_todays_object(module, name, today):
+def test_import_path_of_an_earlier_release_resolves_to_the_current_object(module, name, today):
     assert getattr(import_module(module), name) == today
 
 
@@ -38,5 +38,5 @@ def test_a_former_module_can_be_imported_from_its_package():
 
 
 @pytest.mark.parametrize("module", ["worker.encryption", "worker.settings", "watcher.settings"])
-def test_the_modules_that_stay_in_place(module):
+def test_public_modules_keep_their_import_paths(module):
     assert import_module(module).__name__ == module

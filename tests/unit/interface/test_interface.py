@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.unit.interface.interface import interface
 
 
-def test_nothing_of_a_release_is_missing() -> None:
+def test_everything_in_a_released_interface_still_exists() -> None:
     files = Path(__file__).with_name("releases").glob("*.txt")
     released = {line for file in files for line in file.read_text().splitlines()}
     assert released

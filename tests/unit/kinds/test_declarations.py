@@ -43,7 +43,7 @@ from workflows.reconcile.verdict import Outcome, Verdict, not_ready
 @pytest.mark.parametrize(
     ("fields", "reasons"), [({}, ["Ran", "WaitingForAccount", "Skipped"]), ({"id": "1"}, ["Ran"] * 3)]
 )
-async def test_steps_after_a_false_one_are_skipped_unless_they_run_despite_it(
+async def test_steps_after_a_false_condition_are_skipped_unless_declared_to_run_despite_it(
     fields: dict[str, str], reasons: list[str]
 ) -> None:
     second = replace(DELIVER, despite=lambda inputs: "id" in inputs.order.status)
@@ -60,7 +60,7 @@ async def test_steps_after_a_false_one_are_skipped_unless_they_run_despite_it(
     assert [verdict.reason for verdict in outcome.verdicts] == reasons
 
 
-def test_shared_fields_link_orders_in_one_namespace_of_one_cluster() -> None:
+def test_references_by_shared_fields_link_only_orders_of_one_namespace_and_cluster() -> None:
     source, target = KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT
     links = References([Reference(source, ("userRef", "projectRef"), target, "Held", "role")])
     credential, role = OrderRef.parse(f"{source.kind}:a/one"), OrderRef.parse(f"{target.kind}:a/two")
@@ -89,7 +89,7 @@ def test_an_orphaned_secret_of_another_kind_is_foreign() -> None:
     assert not KIND.marks(OrderRef.parse("ExampleAccount:a/b"), "uid").own(meta)
 
 
-def test_two_kinds_named_user_are_removed_each_by_its_own_policy() -> None:
+def test_korc_users_and_broker_users_are_each_removed_by_their_own_policy() -> None:
     marks = Marks(labels={"a": "b"}, prefix="x-")
     meta = {"name": "x-1", "namespace": "openstack", "labels": marks.labels, "finalizers": ["held"]}
     raw = {"metadata": {**meta, "deletionTimestamp": things.NOW}}

@@ -44,13 +44,13 @@ def test_the_rights_cover_orders_and_children(kind: OrderKind) -> None:
                 assert verbs(cluster, each.resource) >= {"list", "watch", "delete"}, (cluster, each.resource)
 
 
-def test_the_chart_for_target_clusters_has_their_definitions() -> None:
+def test_target_cluster_chart_has_the_crds_of_the_kinds_served_there() -> None:
     files = {file.stem for file in (ROOT / "deploy/target-cluster-access/files/crds").iterdir()}
     assert files == {each.plural for each in REGISTRY.definitions(on_target=True)}
 
 
 @each_kind
-def test_it_has_a_sample_a_page_and_documented_reasons(kind: OrderKind) -> None:
+def test_each_kind_has_a_sample_a_page_and_documented_reasons(kind: OrderKind) -> None:
     assert f"kind: {kind.name}" in (ROOT / f"deploy/samples/{kind.name.lower()}.yaml").read_text()
     page = (ROOT / f"docs/kinds/{kind.name.lower()}.md").read_text()
     words = set(re.findall(r"\w+", page + (ROOT / "docs/reasons.md").read_text()))
@@ -58,7 +58,7 @@ def test_it_has_a_sample_a_page_and_documented_reasons(kind: OrderKind) -> None:
 
 
 @each_kind
-def test_it_has_its_workflows_and_every_condition_gets_a_verdict(kind: OrderKind) -> None:
+def test_each_kind_has_its_workflows_and_every_condition_gets_a_verdict(kind: OrderKind) -> None:
     expected = {kind.name, f"{kind.name}Teardown"} if kind.removal else {kind.name}
     assert {each.__name__ for each in REGISTRY.workflows if each.kind is kind} == expected
     for step in kind.steps:
@@ -82,7 +82,7 @@ def test_every_function_implements_a_declaration_of_a_served_kind() -> None:
 
 
 @each_kind
-def test_korcs_children_have_korcs_policy_and_no_others(kind: OrderKind) -> None:
+def test_exactly_korcs_children_use_korcs_removal_policy(kind: OrderKind) -> None:
     """With the plain policy, K-ORC could delete a foreign resource by its name."""
     for children in kind.children:
         assert (children.controller is KORC) == (children.resource.group == KORC_GROUP)

@@ -32,12 +32,12 @@ def _log(folder: Path, *entries: Mapping[str, Any]) -> audit.Audit:
     return log
 
 
-def test_a_watch_counts_once(tmp_path: Path) -> None:
+def test_watch_is_counted_once_in_the_audit_log(tmp_path: Path) -> None:
     log = _log(tmp_path, _entry("1", "ResponseStarted", verb="watch"), _entry("1", verb="watch"), _entry("2"))
     assert [request.verb for request in log.since(0)] == ["watch", "get"]
 
 
-def test_only_what_came_after_the_mark(tmp_path: Path) -> None:
+def test_audit_log_returns_only_complete_entries_after_the_mark(tmp_path: Path) -> None:
     log = _log(tmp_path, _entry("1"))
     mark = log.mark()
     with log.path.open("a") as end:
@@ -45,13 +45,13 @@ def test_only_what_came_after_the_mark(tmp_path: Path) -> None:
     assert len(log.since(mark)) == 1
 
 
-def test_named_by_the_object_or_in_a_selector(tmp_path: Path) -> None:
+def test_requests_are_matched_by_object_name_or_label_selector(tmp_path: Path) -> None:
     listed = _entry("2", verb="list", objectRef={}, requestURI="/apis/x/v1/projects?labelSelector=name%3Done")
     stranger = _entry("3", objectRef={"name": "two"}, requestURI="/apis/x/v1/namespaces/n/projects/two")
     requests = _log(tmp_path, _entry("1"), listed, stranger).since(0)
     assert [request.verb for request in audit.naming(requests, {"one"})] == ["get", "list"]
 
 
-def test_the_table_says_what_is_missed() -> None:
+def test_table_marks_missed_targets() -> None:
     table = printed([Row.seconds("slow", 1, 2, 1.3), Row.counted("few", 3, 4)])
     assert [line.endswith("MISSED") for line in table.splitlines()] == [False, True, False]

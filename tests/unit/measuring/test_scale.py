@@ -9,13 +9,13 @@ from tests.scale.site import specs
 from workflows.registry import REGISTRY
 
 
-def test_a_set_has_an_order_of_every_kind_but_three() -> None:
+def test_scale_set_has_an_order_of_every_kind_except_three() -> None:
     """A vhost needs a broker, a catalog entry is half a KeystoneService, and a rotation has no children."""
     left_out = {"RabbitMQVhost", "KeystoneCatalogEntry", "CredentialRotation"}
     assert specs("any").keys() == REGISTRY.resources.keys() - left_out
 
 
-def test_growth_is_fitted() -> None:
+def test_report_fits_a_growth_exponent_to_each_figure() -> None:
     table, kept = report({n: [Figure("flat", 5), Figure("linear", n / 10), Figure("none", 0)] for n in (10, 100, 1000)})
     assert kept
     assert [line.split() for line in table.splitlines()[1:]] == [
@@ -28,6 +28,6 @@ def test_growth_is_fitted() -> None:
 @pytest.mark.parametrize(
     ("limit", "growth", "kept"), [(13, None, True), (0, None, False), (None, 1.4, True), (None, 1.2, False)]
 )
-def test_a_limit_holds_at_every_size(limit: float | None, growth: float | None, kept: bool) -> None:
+def test_limit_is_checked_at_every_size(limit: float | None, growth: float | None, kept: bool) -> None:
     table, found = report({n: [Figure("cost", value, limit, growth)] for n, value in ((1, 10), (2, 13), (3, 10))})
     assert (found, "MISSED" not in table) == (kept, kept)

@@ -19,7 +19,7 @@ def loaded(file: Path) -> x509.Certificate:
     return x509.load_pem_x509_certificate(file.read_bytes())
 
 
-def test_a_pair_is_made_once(tmp_path: Path) -> None:
+def test_existing_certificate_and_key_are_reused(tmp_path: Path) -> None:
     first = issue(authority(tmp_path, "ca"), tmp_path, "server", LOCAL_NAMES)
     before = first.certificate.read_bytes(), first.key.read_bytes()
     again = issue(authority(tmp_path, "ca"), tmp_path, "server", LOCAL_NAMES)
@@ -28,7 +28,7 @@ def test_a_pair_is_made_once(tmp_path: Path) -> None:
     assert first.key.stat().st_mode & 0o777 == 0o600
 
 
-def test_one_of_a_lost_authority_is_made_anew(tmp_path: Path) -> None:
+def test_certificate_is_reissued_after_its_ca_was_lost(tmp_path: Path) -> None:
     """The new authority has the old one's name, so only the signature tells them apart."""
     issue(authority(tmp_path, "ca"), tmp_path, "client")
     (tmp_path / "ca.crt").unlink()
@@ -36,7 +36,7 @@ def test_one_of_a_lost_authority_is_made_anew(tmp_path: Path) -> None:
     loaded(made.certificate).verify_directly_issued_by(loaded(tmp_path / "ca.crt"))
 
 
-def test_one_near_its_end_is_made_anew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_certificate_near_its_expiry_is_reissued(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ca = authority(tmp_path, "ca")
     before = issue(ca, tmp_path, "client").certificate.read_bytes()
     monkeypatch.setattr(certificates, "_NEAR", 4 * certificates._YEAR)

@@ -10,7 +10,9 @@ import pytest
 from deploy.local.interpreter import choose
 
 
-def test_the_first_suitable_python_is_chosen_or_else_this_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_first_suitable_python_on_the_path_is_chosen_or_else_the_running_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name, code in (("slow", 1), ("fast", 0), ("later", 0)):
         (tmp_path / name).mkdir()
         (tmp_path / name / "python3").write_text(f"#!/bin/sh\nexit {code}\n")

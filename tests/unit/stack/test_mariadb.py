@@ -8,7 +8,7 @@ from deploy.local.part import Stack
 from deploy.local.parts.mariadb import MariaDB
 
 
-def test_each_has_a_folder_of_its_own_for_temporary_tables(tmp_path: Path) -> None:
+def test_each_server_has_its_own_folder_for_temporary_tables(tmp_path: Path) -> None:
     """With a shared folder, two of twelve concurrent installations failed."""
     stacks = [Stack(name, tmp_path, tmp_path / name, {"mariadb": 1}) for name in ("one", "two")]
     processes = [MariaDB().process(stack) for stack in stacks]

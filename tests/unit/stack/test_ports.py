@@ -11,7 +11,7 @@ from deploy.local import ports
 from deploy.local.part import PartError
 
 
-def test_ports_are_kept_although_something_listens_there_now(tmp_path: Path) -> None:
+def test_chosen_ports_are_kept_even_if_they_are_now_in_use(tmp_path: Path) -> None:
     first = ports.choose(tmp_path / "a", ["x", "y"])
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", first["x"]))
@@ -28,7 +28,7 @@ def test_a_new_name_gets_a_port_of_the_same_block_and_moves_no_other(tmp_path: P
     assert len(set(second.values())) == 3
 
 
-def test_instances_do_not_meet_even_when_neither_runs(tmp_path: Path) -> None:
+def test_instances_get_disjoint_ports_even_if_none_is_running(tmp_path: Path) -> None:
     seen: set[int] = set()
     for number in range(40):
         mine = set(ports.choose(tmp_path / f"i{number}", ["x", "y", "z"]).values())
@@ -36,7 +36,7 @@ def test_instances_do_not_meet_even_when_neither_runs(tmp_path: Path) -> None:
         seen |= mine
 
 
-def test_a_block_in_which_something_listens_is_passed_over(tmp_path: Path) -> None:
+def test_block_with_a_port_in_use_is_skipped(tmp_path: Path) -> None:
     block = next(b for b in ports.blocks("a") if ports.is_free(b + 1))
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", block + 1))
@@ -44,13 +44,13 @@ def test_a_block_in_which_something_listens_is_passed_over(tmp_path: Path) -> No
         assert block not in ports.choose(tmp_path / "a", ["x", "y"]).values()
 
 
-def test_no_free_block_is_one_sentence(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_free_block_of_ports_gives_a_one_line_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ports, "is_free", lambda _port: False)
     with pytest.raises(PartError, match="no block of"):
         ports.choose(tmp_path / "a", ["x"])
 
 
-def test_a_torn_file_is_as_good_as_none(tmp_path: Path) -> None:
+def test_truncated_ports_file_is_ignored(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "a" / "ports.json").write_text('{"x": 1')
     assert set(ports.choose(tmp_path / "a", ["x"])) == {"x"}

@@ -28,13 +28,15 @@ async def stack(tmp_path: Path) -> AsyncIterator[Stack]:
     await processes.end(stack, kill=True)
 
 
-async def test_a_started_process_is_found_again_by_its_note_alone(stack: Stack) -> None:
+async def test_started_process_is_found_again_from_its_pid_file(stack: Stack) -> None:
     note = processes.start(stack, "p", SLEEP)
     assert processes.running(stack, "p") == note
     assert os.getsid(note.pid) == note.pid  # apart from us: it survives our end and our Ctrl-C
 
 
-async def test_a_clock_that_is_set_ends_nothing(stack: Stack, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_clock_change_does_not_make_a_running_process_look_ended(
+    stack: Stack, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Setting the clock shifts every process's start time, which once caused "ended while it started"."""
     note = processes.start(stack, "p", SLEEP)
     create_time = psutil.Process.create_time
@@ -52,7 +54,7 @@ async def test_a_killed_process_is_not_taken_for_running(stack: Stack) -> None:
     pytest.fail("still taken for running")
 
 
-async def test_a_reused_pid_is_not_ours(stack: Stack) -> None:
+async def test_process_that_reused_a_recorded_pid_is_neither_adopted_nor_ended(stack: Stack) -> None:
     """A stale note names a pid that some other program has now: it is neither adopted nor ended."""
     other = psutil.Process(os.getpid())
     stale = processes.Note(other.pid, "another start", other.create_time(), "old")
@@ -64,20 +66,20 @@ async def test_a_reused_pid_is_not_ours(stack: Stack) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "{", '{"pid": 1}', "[]", '"x"'])
-async def test_a_torn_note_is_as_good_as_none(stack: Stack, text: str) -> None:
+async def test_truncated_pid_file_is_ignored(stack: Stack, text: str) -> None:
     processes.note_path(stack, "p").parent.mkdir()
     processes.note_path(stack, "p").write_text(text)
     assert processes.running(stack, "p") is None
 
 
-async def test_what_was_started_but_never_noted_is_ended_too(stack: Stack) -> None:
+async def test_process_without_a_pid_file_is_still_ended(stack: Stack) -> None:
     note = processes.start(stack, "p", SLEEP)
     processes.note_path(stack, "p").unlink()
     assert await processes.end(stack, "p")
     assert not processes.is_alive(note)
 
 
-async def test_children_end_with_their_leader_and_the_stubborn_are_killed(stack: Stack) -> None:
+async def test_children_end_with_their_parent_and_are_killed_if_they_ignore_sigterm(stack: Stack) -> None:
     code = (
         "import signal, subprocess, sys, time; signal.signal(signal.SIGTERM, signal.SIG_IGN);"
         "subprocess.Popen([sys.executable, '-c', 'import time; time.sleep(600)']); time.sleep(600)"
@@ -91,13 +93,13 @@ async def test_children_end_with_their_leader_and_the_stubborn_are_killed(stack:
     assert processes.marked(stack.folder) == []
 
 
-async def test_a_stopped_process_ends_as_politely_as_any(stack: Stack) -> None:
+async def test_suspended_process_is_ended_without_waiting_for_the_timeout(stack: Stack) -> None:
     note = processes.start(stack, "p", SLEEP)
     psutil.Process(note.pid).suspend()
     assert await asyncio.wait_for(processes.end(stack, "p", patience=60), 20)
 
 
-async def test_another_part_and_another_instance_stay(stack: Stack, tmp_path: Path) -> None:
+async def test_ending_a_part_leaves_other_parts_and_instances_running(stack: Stack, tmp_path: Path) -> None:
     twin = Stack("u", tmp_path, tmp_path / "u", {})
     twin.folder.mkdir()
     mine, sibling, theirs = (
@@ -108,7 +110,7 @@ async def test_another_part_and_another_instance_stay(stack: Stack, tmp_path: Pa
     await processes.end(twin, kill=True)
 
 
-def test_a_changed_wish_is_another_digest(tmp_path: Path) -> None:
+def test_digest_changes_with_arguments_environment_version_and_binary(tmp_path: Path) -> None:
     program = tmp_path / "program"
     program.write_text("one")
     wish = Process((str(program), "-x"))
@@ -121,7 +123,7 @@ def test_a_changed_wish_is_another_digest(tmp_path: Path) -> None:
     assert len(digests) == 5
 
 
-async def test_a_program_that_cannot_be_started_is_one_sentence(stack: Stack) -> None:
+async def test_program_that_cannot_be_started_gives_a_one_line_error(stack: Stack) -> None:
     with pytest.raises(PartError, match="cannot be started"):
         processes.start(stack, "p", Process((str(stack.folder / "absent"),)))
 

@@ -38,20 +38,20 @@ def module(folder: Path) -> Path:
     return folder
 
 
-def test_the_key_is_a_matter_of_content_alone(tmp_path: Path) -> None:
+def test_build_key_depends_on_content_and_not_on_the_folder(tmp_path: Path) -> None:
     one, two = module(tmp_path / "one"), module(tmp_path / "two")
     assert programs.key(PROGRAM, one) == programs.key(PROGRAM, two)
 
 
 @pytest.mark.parametrize("file", ["go.mod", "go.sum", "cmd/main.go"])
-def test_each_file_counts(tmp_path: Path, file: str) -> None:
+def test_build_key_changes_with_each_file(tmp_path: Path, file: str) -> None:
     before = programs.key(PROGRAM, module(tmp_path))
     with (tmp_path / "m" / file).open("a") as out:
         out.write("// more\n")
     assert programs.key(PROGRAM, tmp_path) != before
 
 
-def test_flags_and_package_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_build_key_changes_with_flags_and_package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     module(tmp_path)
     keys = {programs.key(PROGRAM, tmp_path)}
     keys.add(programs.key(replace(PROGRAM, ldflags=""), tmp_path))
@@ -72,7 +72,7 @@ def test_every_program_has_its_module_pinned() -> None:
             )
 
 
-async def test_builds_take_turns_in_the_order_of_need(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_builds_run_one_at_a_time_in_the_order_of_need(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     built: list[str] = []
     downloaded: list[int] = []
     download = asyncio.Event()
@@ -117,7 +117,7 @@ async def test_an_interrupted_build_leaves_nothing_that_could_be_taken_for_a_pro
     assert not programs.path(tmp_path, "etcd").exists()
 
 
-async def test_a_full_disk_is_one_sentence(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_full_disk_gives_a_one_line_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(programs, "DISK_WANTED", 1 << 60)
     with pytest.raises(PartError, match=r"etcd cannot be built: only .* MB are free under"):
         await programs.provide(tmp_path, "etcd")
@@ -244,7 +244,7 @@ async def test_a_published_program_is_fetched_with_its_whole_package(
 
 
 @pytest.mark.parametrize("script", [CONDA.replace("printf one", "printf other"), "#!/bin/sh\nexit 1\n"])
-async def test_what_cannot_be_fetched_or_has_another_hash_is_built(
+async def test_program_is_built_if_its_download_fails_or_has_the_wrong_hash(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, script: str
 ) -> None:
     conda(tmp_path, monkeypatch, script)
@@ -273,7 +273,7 @@ async def test_the_machines_own_program_is_used_if_it_is_new_enough(
     assert await programs._on_the_machine(program) == (str(own) if taken else None)
 
 
-def test_an_unreachable_source_of_modules_is_one_sentence_with_a_remedy() -> None:
+def test_unreachable_module_proxy_gives_an_error_with_a_remedy() -> None:
     text = golang._failure(
         "building etcd", ['Get "https://modules.example/x": dial tcp: lookup modules.example: no such host']
     )

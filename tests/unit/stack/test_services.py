@@ -21,6 +21,6 @@ from deploy.local.services import reachable
         ("127.0.0.1:2", "127.0.0.1:2"),
     ],
 )
-def test_a_services_name_is_mapped_and_nothing_else(tmp_path: Path, delivered: str, here: str) -> None:
+def test_only_cluster_service_names_are_mapped_to_local_addresses(tmp_path: Path, delivered: str, here: str) -> None:
     stack = Stack("t", tmp_path, tmp_path, {"keystone": 1, "mariadb": 2, "openbao": 3, "rabbitmq": 4})
     assert reachable(stack, delivered) == here

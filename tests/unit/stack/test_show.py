@@ -23,7 +23,7 @@ def test_each_part_gets_one_line_and_none_while_the_progress_is_hidden():
         assert lines(out)[1:] == [["korc", "failed: [no] space"]]
 
 
-def test_a_long_wait_names_the_build_and_not_its_queue(monkeypatch):
+def test_long_wait_shows_the_running_build_and_not_the_queued_ones(monkeypatch):
     out = io.StringIO()
     with show.Shown(Console(file=out)).visible() as progress:
         progress("korc", "preparing", "is built after etcd, in about 2 min")

@@ -75,14 +75,14 @@ def note(found: Stack, part: str) -> processes.Note:
     return running
 
 
-async def test_a_part_starts_after_what_it_needs_is_up_but_prepares_at_once(parts: Parts) -> None:
+async def test_part_prepares_at_once_but_starts_after_its_dependencies(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("b", "a"), Fake("c", "b"))
     await stack.up("t")
     assert events.index("c prepares") < events.index("a is up") < events.index("b starts")
     assert events.index("b is up") < events.index("c starts")
 
 
-async def test_up_again_adopts_what_runs(parts: Parts) -> None:
+async def test_second_up_adopts_running_processes(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("b", "a"))
     first = await stack.up("t")
     pids = [note(first, name).pid for name in "ab"]
@@ -90,7 +90,7 @@ async def test_up_again_adopts_what_runs(parts: Parts) -> None:
     assert [note(again, name).pid for name in "ab"] == pids
 
 
-async def test_only_what_died_or_changed_is_replaced(parts: Parts) -> None:
+async def test_only_dead_or_changed_processes_are_replaced(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("b"), Fake("c"))
     found = await stack.up("t")
     before = {name: note(found, name).pid for name in "abc"}
@@ -101,7 +101,7 @@ async def test_only_what_died_or_changed_is_replaced(parts: Parts) -> None:
     assert [after[name] == before[name] for name in "abc"] == [False, False, True]
 
 
-async def test_a_killed_runs_leftover_that_holds_the_port_is_replaced(parts: Parts) -> None:
+async def test_orphan_of_a_killed_launcher_that_holds_the_port_is_replaced(parts: Parts) -> None:
     """As when the launcher was killed between the start of a process and its note."""
     parts.are(Fake("a"))
     found = await stack.up("t")
@@ -112,9 +112,7 @@ async def test_a_killed_runs_leftover_that_holds_the_port_is_replaced(parts: Par
     assert not processes.is_alive(orphan)
 
 
-async def test_a_process_that_runs_on_but_answers_no_more_is_replaced(
-    parts: Parts, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_unresponsive_process_is_replaced(parts: Parts, monkeypatch: pytest.MonkeyPatch) -> None:
     """As an operator does that gave up on an API server which was away for too long."""
     hangs_on_signal = (
         "import signal, socket, sys, time; signal.signal(signal.SIGUSR1, lambda *_: s.close());"
@@ -131,7 +129,7 @@ async def test_a_process_that_runs_on_but_answers_no_more_is_replaced(
 
 
 @clock.virtual
-async def test_a_taken_port_is_one_sentence_with_a_remedy(parts: Parts) -> None:
+async def test_taken_port_gives_an_error_with_a_remedy(parts: Parts) -> None:
     parts.are(Fake("a"))
     port = stack.open_stack("t").ports["a"]
     with socket.socket() as other:
@@ -141,7 +139,7 @@ async def test_a_taken_port_is_one_sentence_with_a_remedy(parts: Parts) -> None:
             await stack.up("t")
 
 
-async def test_a_process_that_dies_tells_its_last_words(parts: Parts) -> None:
+async def test_error_of_a_process_that_dies_quotes_its_last_output(parts: Parts) -> None:
     parts.are(Fake("a", code="print('first'); raise SystemExit('no such database')"), Fake("b", "a"))
     seen: list[tuple[str, str]] = []
     with pytest.raises(PartError, match=r"(?s)a: ended while it started.*no such database"):
@@ -151,7 +149,7 @@ async def test_a_process_that_dies_tells_its_last_words(parts: Parts) -> None:
     assert "b starts" not in events
 
 
-async def test_a_process_that_dies_on_a_full_disk_is_one_sentence(
+async def test_process_that_dies_on_a_full_disk_gives_a_one_line_error(
     parts: Parts, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     parts.are(Fake("a", code="raise SystemExit('a stack trace')"))
@@ -160,7 +158,7 @@ async def test_a_process_that_dies_on_a_full_disk_is_one_sentence(
         await stack.up("t")
 
 
-async def test_a_process_that_never_answers_is_given_up(parts: Parts) -> None:
+async def test_process_that_never_becomes_ready_times_out_with_its_last_output(parts: Parts) -> None:
     class Silent(Fake):
         async def ready(self, stack: Stack) -> bool:
             await until(lambda: any("thinking" in log.read_text() for log in stack.folder.rglob("a.log")))
@@ -196,7 +194,7 @@ async def test_later_parts_prepare_at_once_and_start_after_the_core(parts: Parts
     assert events.index("a prepares") < events.index("b is up") < events.index("c is up") < events.index("a starts")
 
 
-async def test_a_later_failure_is_told_by_later_and_stops_no_other(parts: Parts) -> None:
+async def test_failure_of_a_later_part_is_raised_by_later_and_stops_no_other_part(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("y", later=True, code="raise SystemExit('bad')"), Fake("z", later=True))
     await stack.up("t")
     with pytest.raises(PartError, match="y: ended"):
@@ -204,7 +202,7 @@ async def test_a_later_failure_is_told_by_later_and_stops_no_other(parts: Parts)
     assert "z is up" in events
 
 
-async def test_down_ends_who_needs_before_who_is_needed_and_forget_forgets(parts: Parts, tmp_path: Path) -> None:
+async def test_down_stops_dependents_first_and_forget_deletes_the_instance(parts: Parts, tmp_path: Path) -> None:
     parts.are(Fake("a"), Fake("b", "a"), Fake("c", "b"))
     await stack.up("t")
     seen: list[str] = []
@@ -229,7 +227,7 @@ async def test_a_part_can_be_killed_stopped_and_started_alone(parts: Parts) -> N
     assert note(found, "b").pid == other
 
 
-async def test_two_runs_on_one_instance_share_the_work(parts: Parts) -> None:
+async def test_concurrent_ups_of_one_instance_start_each_process_once(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("b", "a"))
     await asyncio.gather(stack.up("t"), stack.up("t"))
     found = stack.open_stack("t")
@@ -244,7 +242,7 @@ async def test_two_instances_run_side_by_side(parts: Parts) -> None:
     assert processes.running(two, "a")
 
 
-async def test_down_during_up_wins(parts: Parts) -> None:
+async def test_down_during_up_leaves_no_process_running(parts: Parts) -> None:
     silent = Fake("a", code="import time; time.sleep(60)")
     parts.are(silent)
     rising = asyncio.create_task(stack.up("t"))
@@ -256,7 +254,7 @@ async def test_down_during_up_wins(parts: Parts) -> None:
 
 
 @pytest.mark.parametrize("name", ["", "A", "a/b", "..", "-a", "x" * 40])
-async def test_a_bad_name_is_refused(parts: Parts, name: str) -> None:
+async def test_invalid_instance_name_is_refused(parts: Parts, name: str) -> None:
     parts.are(Fake("a"))
     with pytest.raises(PartError, match="is no name"):
         await stack.up(name)
@@ -268,14 +266,16 @@ async def test_unknown_parts_are_refused(parts: Parts) -> None:
         await stack.up("t", ["x"])
 
 
-async def test_looking_makes_no_instance(parts: Parts, tmp_path: Path) -> None:
+async def test_status_of_an_unknown_instance_does_not_create_it(parts: Parts, tmp_path: Path) -> None:
     parts.are(Fake("a"))
     with pytest.raises(PartError, match="there is no instance 'absent'"):
         await stack.status("absent")
     assert not (tmp_path / "instances").exists()
 
 
-def test_a_part_that_is_left_out_keeps_its_ports_and_its_turn(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_omitted_part_keeps_its_ports_and_does_not_change_the_core(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     usual = stack.core(stack.chosen(None))
     monkeypatch.setenv("C5C3_STACK_HOME", str(tmp_path))
     monkeypatch.setenv("C5C3_STACK_WITHOUT", "rabbitmq,topology-operator")

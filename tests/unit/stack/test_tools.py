@@ -53,7 +53,9 @@ async def test_the_first_suitable_program_on_the_path_wins(here: Stack, tmp_path
 
 
 @pytest.mark.parametrize("text", ["#!/absent\n", "#!/bin/sh\nexit 1\n", "#!/bin/sh\necho Server 1.40.0\n"])
-async def test_conda_forge_comes_before_an_unusable_program_and_pypi(here: Stack, tmp_path: Path, text: str) -> None:
+async def test_conda_forge_is_preferred_to_an_unusable_program_and_to_pypi(
+    here: Stack, tmp_path: Path, text: str
+) -> None:
     script(tmp_path / "one" / "temporal", text)
     assert (await tools.provide(here.home, "temporal")).read_text() == "conda"
 
@@ -86,7 +88,7 @@ async def test_an_instance_keeps_its_program_while_that_exists(here: Stack, tmp_
     assert tools.link(here, "temporal").readlink() == second
 
 
-async def test_a_database_of_an_earlier_stack_stays_with_the_copy_from_pypi(here: Stack) -> None:
+async def test_existing_temporal_database_keeps_using_the_binary_from_pypi(here: Stack) -> None:
     (here.folder / "temporal").mkdir(parents=True)
     (here.folder / "temporal" / "temporal.db").touch()
     await Temporal().prepare(here)

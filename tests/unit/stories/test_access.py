@@ -28,7 +28,7 @@ def test_a_user_with_the_name_of_another_orders_child_is_not_adopted(korc):
 
 @pytest.mark.parametrize("name", ["c5c3-new-1", " C5C3-NÉW-1"])
 @story_test
-async def test_no_order_gets_an_interim_name(story, name):
+async def test_names_with_the_interim_prefix_are_refused(story, name):
     user, project = story.part("two", "user"), story.part("two", "project")
     await story.order(user, userName=name)
     await story.order(project, projectName=name)
@@ -55,7 +55,7 @@ async def begun_by_an_earlier_release(story):
 
 @pytest.mark.parametrize("adopted", [False, True])
 @story_test
-async def test_a_nameless_user_of_an_earlier_release_never_keeps_a_tenants_user(story, adopted):
+async def test_nameless_user_child_of_an_earlier_release_never_keeps_another_tenants_user(story, adopted):
     child, theirs = await begun_by_an_earlier_release(story)
     await (story.korc.turn() if adopted else story.world.reconcile(story.service))
     await story.turns(16)
@@ -109,7 +109,7 @@ async def rotated_by_hand(story, ref):
 @pytest.mark.parametrize("hesitates", [False, True], ids=["whole status", "id first"])
 @pytest.mark.parametrize("order", ["user", "service", "adopting service"])
 @story_test
-async def test_a_disabled_user_gets_a_new_password_and_stays_disabled(story, order, hesitates):
+async def test_rotation_gives_a_disabled_user_a_new_password_without_enabling_it(story, order, hesitates):
     ref, name = (story.part("one", "user"), "one-user") if order == "user" else (story.service, "billing")
     account = {"project": {"name": "billing", "create": True}, "roles": ["member"], "adopt": "adopting" in order}
     await story.order(story.service, account=account)
@@ -131,7 +131,7 @@ async def test_a_disabled_user_gets_a_new_password_and_stays_disabled(story, ord
 
 
 @story_test
-async def test_a_user_that_k_orc_cannot_report_is_not_written_until_its_description_is_shorter(story):
+async def test_a_user_that_korc_cannot_report_is_not_written_until_its_description_is_shorter(story):
     ref, user = story.part("one", "user"), story.keystone.rows[story.keystone.id_of("User", "one-user")]
     user.fields |= {"enabled": False, "description": "banned " * 200}
     password = user.secret
@@ -149,7 +149,7 @@ async def test_a_user_that_k_orc_cannot_report_is_not_written_until_its_descript
 
 @pytest.mark.parametrize("turns", range(4))
 @story_test
-async def test_a_user_that_the_planes_owner_disables_during_a_rotation_stays_disabled(story, turns):
+async def test_user_disabled_on_its_korc_child_during_a_rotation_stays_disabled(story, turns):
     ref = story.part("one", "user")
     await story.is_rotated("user")
     await story.turns(turns, 1)
@@ -175,7 +175,7 @@ async def test_a_renamed_user_is_not_written_until_it_has_its_name_again(story):
 
 @pytest.mark.parametrize("kind", ["Project", "Service"])
 @story_test
-async def test_an_edit_of_the_plane_enables_no_project_and_no_service(story, kind):
+async def test_plane_edit_does_not_reenable_a_disabled_project_or_service(story, kind):
     await story.order(story.service, catalog={"serviceType": "rating"})
     await story.turns(8)
     row = story.keystone.rows[story.keystone.id_of(kind, "one-project" if kind == "Project" else "billing")]
@@ -190,18 +190,18 @@ async def test_an_edit_of_the_plane_enables_no_project_and_no_service(story, kin
 # -- revocation -------------------------------------------------------------------------------------------------------
 
 
-def test_a_credential_that_is_deleted_with_a_new_password_during_an_outage_is_revoked():
+def test_credential_deleted_during_an_outage_and_a_password_rotation_is_revoked():
     play("Keystone stops answering", "the user gets a new generation", "the credential is deleted; a minute passes")
 
 
-def test_a_role_is_revoked_although_keystone_refuses_the_login_that_deletes():
+def test_role_is_revoked_although_keystone_refuses_the_admin_password_for_a_while():
     play("Keystone refuses the plane's admin password", "the role and the credential are deleted; a minute passes")
 
 
 @pytest.mark.parametrize("requests", range(12))
 @pytest.mark.parametrize("part", ["credential", "role"])
 @story_test
-async def test_access_is_revoked_whichever_request_an_outage_begins_with(story, part, requests):
+async def test_access_is_revoked_whichever_request_the_outage_starts_at(story, part, requests):
     if part == "role":
         await story.part_is_deleted("credential")
         await story.turns(12)
@@ -239,7 +239,7 @@ async def test_a_resource_whose_id_was_never_recorded_is_deleted_after_an_outage
 
 
 @story_test
-async def test_an_assignment_that_is_ordered_again_for_another_role_revokes_the_former(story):
+async def test_assignment_recreated_with_another_role_revokes_the_former_role(story):
     await story.role_is_replaced("reader")
     await story.turns(20)
     assert ready(await story.world.live(story.part("one", "role")))
@@ -247,7 +247,7 @@ async def test_an_assignment_that_is_ordered_again_for_another_role_revokes_the_
 
 
 @story_test
-async def test_an_assignment_that_is_ordered_again_for_another_user_revokes_the_former(story):
+async def test_assignment_recreated_for_another_user_revokes_the_former_users_role(story):
     role = story.part("one", "role")
     await story.order(story.part("two", "user"))
     await story.admin.patch(KEYSTONE_ROLE_ASSIGNMENT, role.namespace, role.name, {"metadata": {"finalizers": None}})
@@ -278,7 +278,7 @@ async def test_a_name_with_white_space_at_an_end_is_refused(story, name):
 
 
 @story_test
-async def test_the_emptied_annotation_replaces_a_delivered_application_credential_once(story):
+async def test_emptied_generation_annotation_rotates_an_application_credential_once(story):
     project = {"name": "billing", "create": True}
     await story.order(
         story.service, account={"project": project, "roles": ["member"], "credentialType": "ApplicationCredential"}

@@ -34,7 +34,7 @@ def grant_of(story):
 
 
 @story_test
-async def test_resync_is_requested_for_exactly_the_confirmable_findings(story):
+async def test_resync_is_requested_only_for_findings_that_an_order_can_confirm(story):
     assert (await story.audit(resync=True)).clean
     assert story.annotated() == set()
 
@@ -78,7 +78,7 @@ async def test_resync_is_requested_for_a_reported_finding_that_is_gone(story):
 
 
 @story_test
-async def test_a_cut_or_failed_list_is_read_whole_or_reported(story):
+async def test_truncated_or_failed_list_is_read_completely_or_reported(story):
     for number in range(7):
         story.keystone.add("Service", f"other-{number}", type=f"type-{number}")
         story.keystone.add("Project", f"other-{number}")
@@ -150,7 +150,7 @@ async def test_groups_trusts_and_ec2_credentials_of_ordered_users_are_reported(s
 
 
 @story_test
-async def test_a_catalog_entry_is_reported_without_its_region_or_beside_a_later_service(story):
+async def test_catalog_entry_outside_its_region_or_sharing_its_type_is_reported(story):
     entry = {"namespace": story.tenant, "allowedRoles": ["member"], "allowCatalogEntries": True}
     await story.admin.patch(kinds.CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
     ref = OrderRef(kind=kinds.KEYSTONE_CATALOG_ENTRY.kind, cluster="", namespace=story.tenant, name="zones")
@@ -168,7 +168,7 @@ async def test_a_catalog_entry_is_reported_without_its_region_or_beside_a_later_
 
 
 @story_test
-async def test_ownership_follows_the_steps_and_the_mount_follows_the_store(story):
+async def test_audit_judges_ownership_like_the_steps_and_names_the_stores_mount(story):
     (place,) = (each for each in story.admin.objects if each[:2] == ("pushsecrets", story.tenant))
     await story.admin.patch(kinds.PUSH_SECRET, *place[1:], {"metadata": {"labels": None}})
     ghost = OrderRef(kind=kinds.KEYSTONE_USER.kind, cluster="", namespace=story.tenant, name="ghost")
@@ -246,7 +246,7 @@ async def test_in_a_revoked_namespace_only_live_access_is_reported(story):
 
 
 @story_test
-async def test_an_ordered_role_of_a_group_is_reported_only_once_it_is_withdrawn(story):
+async def test_ordered_role_of_a_group_is_reported_only_if_keystone_lacks_it(story):
     group = story.keystone.add("Group", "developers", domainID=DOMAIN)
     entry = {"namespace": story.tenant, "allowedRoles": ["member"], "allowedGroups": [{"name": "developers"}]}
     await story.admin.patch(kinds.CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})

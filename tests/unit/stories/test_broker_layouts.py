@@ -50,9 +50,7 @@ async def with_tls(story, folder, *, own="signer", clients="other", host=""):
     ("own", "clients", "delivered"), [("signer", "other", "signer"), ("", "signer", "signer"), ("", "other", "")]
 )
 @story_test
-async def test_the_delivered_ca_has_signed_the_certificate_and_the_login_uses_it(
-    story, tmp_path, own, clients, delivered
-):
+async def test_delivered_ca_is_the_certificates_issuer_and_the_login_uses_it(story, tmp_path, own, clients, delivered):
     await with_tls(story, tmp_path, own=own, clients=clients)
     await served(story)
     login = await story.login()
@@ -63,7 +61,7 @@ async def test_the_delivered_ca_has_signed_the_certificate_and_the_login_uses_it
 
 
 @story_test
-async def test_the_delivered_secret_stays_while_the_certificate_is_issued_anew(story, tmp_path):
+async def test_delivered_secret_is_kept_while_the_certificate_is_reissued(story, tmp_path):
     await with_tls(story, tmp_path)
     await served(story)
     login = await story.login()
@@ -73,7 +71,7 @@ async def test_the_delivered_secret_stays_while_the_certificate_is_issued_anew(s
 
 
 @story_test
-async def test_a_certificate_for_another_host_is_named(story, tmp_path):
+async def test_certificate_for_another_host_is_reported_as_a_mismatch(story, tmp_path):
     await with_tls(story, tmp_path, host="mq.example.org")
     await story.is_placed("one")
     await story.turns(7, 1)
@@ -81,7 +79,7 @@ async def test_a_certificate_for_another_host_is_named(story, tmp_path):
 
 
 @story_test
-async def test_a_demand_for_client_certificates_makes_nothing_and_ends_ready(story, tmp_path):
+async def test_broker_that_requires_client_certificates_is_reported_as_unsupported(story, tmp_path):
     demand = {"additionalConfig": "ssl_options.fail_if_no_peer_cert = true"}
     await with_tls(story, tmp_path)
     await edit_cluster(story, rabbitmq=demand)
@@ -100,7 +98,7 @@ async def test_a_demand_for_client_certificates_makes_nothing_and_ends_ready(sto
 
 
 @story_test
-async def test_an_external_secret_needs_only_a_login_and_vault_is_named(story):
+async def test_default_user_works_from_an_external_secret_but_not_from_vault(story):
     await remove(story, "rabbitmq-default-user")
     await edit_cluster(story, secretBackend={"vault": {"defaultUserPath": "secret/data/mq"}})
     await story.is_placed("one")

@@ -44,7 +44,7 @@ def service_of(story, **catalog):
 
 @pytest.mark.row("CE02", "CE16")
 @story_test
-async def test_the_gates_come_in_their_order_and_a_converged_order_writes_nothing(story):
+async def test_gates_apply_in_order_and_a_ready_order_writes_nothing(story):
     async def reads(reason, *, finalized):
         await story.turns(1)
         meta = (await story.find("one"))["metadata"]
@@ -69,7 +69,7 @@ async def test_the_gates_come_in_their_order_and_a_converged_order_writes_nothin
 @pytest.mark.row("CE02", "CE05")
 @pytest.mark.parametrize("lead", [-6, -3, -1, 0, 2])
 @story_test
-async def test_of_an_entry_and_a_registration_with_one_type_and_name_exactly_one_gets_it(story, lead):
+async def test_exactly_one_of_an_entry_and_a_keystoneservice_gets_a_contested_service(story, lead):
     """`lead` is the number of turns by which the registration comes first."""
     service, placing = service_of(story)
     await placing
@@ -85,7 +85,7 @@ async def test_of_an_entry_and_a_registration_with_one_type_and_name_exactly_one
 
 @pytest.mark.row("CE05")
 @story_test
-async def test_of_two_orders_for_aliases_the_second_gets_the_type_after_the_first(story):
+async def test_second_order_for_an_alias_gets_the_type_once_the_first_is_deleted(story):
     for name in story.orders:
         await story.is_placed(name)
     await story.turns(12, 1)
@@ -97,7 +97,7 @@ async def test_of_two_orders_for_aliases_the_second_gets_the_type_after_the_firs
 
 @pytest.mark.row("CE06", "CE09")
 @story_test
-async def test_no_service_exists_before_keystone_has_answered_and_the_probes_go_afterwards(story):
+async def test_service_is_created_only_after_the_probes_answer_and_the_probes_are_then_deleted(story):
     await story.is_placed("one")
     await story.turns(1)
     story.keystone.add("Service", "theirs", type="workflow")
@@ -121,7 +121,7 @@ async def test_no_service_exists_before_keystone_has_answered_and_the_probes_go_
 
 @pytest.mark.row("CE10", "CE11", "CE08")
 @story_test
-async def test_an_unfinished_change_names_the_service_before_the_endpoints(story):
+async def test_message_reports_a_failing_service_before_failing_endpoints(story):
     await served(story)
     await story.edit(story.one, endpoints=endpoints("public", host="moved.example.org"))
     await story.turns(2)  # the import by id, and then the write
@@ -142,7 +142,7 @@ async def test_an_unfinished_change_names_the_service_before_the_endpoints(story
 
 @pytest.mark.row("CE08")
 @story_test
-async def test_a_removed_interface_is_waited_for(story):
+async def test_order_waits_until_a_removed_endpoint_is_gone(story):
     await served(story)
     story.korc.stalled = {"Endpoint"}
     await story.edit(story.one, endpoints=[])
@@ -198,7 +198,7 @@ async def test_a_frozen_order_keeps_its_status_and_can_be_deleted(story, how):
 
 @pytest.mark.row("CE14")
 @story_test
-async def test_a_service_without_an_id_leaves_a_strangers_service_alone(story):
+async def test_deleting_a_service_child_without_an_id_leaves_a_foreign_service_alone(story):
     await story.is_placed("one")
     while "service" not in children(story):
         await story.turns(1, 1)
@@ -214,7 +214,7 @@ async def test_a_service_without_an_id_leaves_a_strangers_service_alone(story):
 
 @pytest.mark.row("CE22")
 @in_memory(OtherTypes)
-async def test_a_stored_order_keeps_a_type_that_a_new_one_is_refused(story):
+async def test_existing_order_keeps_a_reserved_type_that_a_new_order_is_refused(story):
     """CobaltCore admits the plane's types, and has no claims. The setting lets this order come about."""
     story.world.use(Runner(story.world.clusters, shared_types=frozenset({"image"})))
     story.keystone.add("Service", "glance", type="image")
@@ -231,7 +231,7 @@ async def test_a_stored_order_keeps_a_type_that_a_new_one_is_refused(story):
 
 @pytest.mark.parametrize(("type_", "named"), [("workflow", True), ("workflowv2", True), ("rating", False)])
 @in_memory(OtherTypes)
-async def test_a_later_service_of_an_entrys_type_is_ready_and_message_and_doctor_name_the_entry(story, type_, named):
+async def test_keystoneservice_sharing_an_entrys_type_is_ready_and_warns_about_the_entry(story, type_, named):
     async def warnings():
         listed = await orders.listed(story.world.clusters, [REGISTRY["KeystoneService"].resource], None, "all")
         return [each.text for each in await ready_orders.shared_types(story.admin, listed.orders)]

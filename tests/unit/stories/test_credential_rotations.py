@@ -106,7 +106,7 @@ story_test = in_memory(Rotations)
 
 @pytest.mark.row("CR05", "CR04", "CR09", "CR06")
 @story_test
-async def test_the_reasons_for_an_account_come_in_their_order_and_use_nothing_up(story):
+async def test_account_prerequisites_are_reported_in_order_without_consuming_the_request(story):
     await story.request(reMint=True)
     assert await story.reads() == "KeystoneServiceNotFound"
     await story.order(story.service, controlPlaneRef={"name": "absent"}, catalog={"serviceType": "rating"})
@@ -136,7 +136,7 @@ async def test_the_reasons_for_an_account_come_in_their_order_and_use_nothing_up
 @pytest.mark.row("CR03", "CR07", "CR14", "CR13")
 @pytest.mark.parametrize("lost", range(4))
 @story_test
-async def test_a_remint_acts_once_for_each_generation_whichever_response_is_lost(story, lost):
+async def test_remint_rotates_once_per_generation_whichever_response_is_lost(story, lost):
     await story.account()
     await story.user({"metadata": {"annotations": {MARK: None}}})
     await story.request(reMint=True)
@@ -169,7 +169,7 @@ async def test_a_remint_acts_once_for_each_generation_whichever_response_is_lost
 
 @pytest.mark.row("CR08", "CR07", "CR15", "CR20")
 @story_test
-async def test_a_bootstrap_only_waits_and_the_days_cause_one_event(story):
+async def test_bootstrap_only_waits_and_interval_days_emit_one_event_per_generation(story):
     await story.service_is_placed()
     await story.request(bootstrap=True, reMint=True, intervalDays=30)
     assert await story.reads() == "WaitingForBootstrap"
@@ -187,7 +187,7 @@ async def test_a_bootstrap_only_waits_and_the_days_cause_one_event(story):
 
 @pytest.mark.row("CR16")
 @story_test
-async def test_the_user_of_a_tenant_with_the_services_name_is_not_marked(story):
+async def test_keystoneuser_with_the_services_name_is_not_rotated(story):
     ref = OrderRef(kind="KeystoneUser", cluster="", namespace=story.tenant, name="billing")
     await story.order(ref)
     for _ in range(6):
@@ -202,7 +202,7 @@ async def test_the_user_of_a_tenant_with_the_services_name_is_not_marked(story):
 
 @pytest.mark.row("CR02", "CR10", "CR12", "CR11")
 @story_test
-async def test_the_admin_credential_is_marked_once_and_done_when_its_successor_is_available(story):
+async def test_admin_credential_is_marked_once_and_done_when_its_successor_is_available(story):
     await story.request(story.plane)
     assert await story.reads() == "WaitingForApplicationCredential"
     before = await story.admin_credential()
@@ -233,7 +233,7 @@ async def test_the_admin_credential_is_marked_once_and_done_when_its_successor_i
 
 @pytest.mark.row("CR10", "CR12")
 @story_test
-async def test_a_plane_that_cannot_replace_its_credential_is_not_asked(story):
+async def test_admin_rotation_is_refused_if_the_plane_cannot_replace_its_credential(story):
     await story.korc_is("True")
     live = await story.admin_credential(finalizers=["example.org/held"])
     await story.admin.delete(KORC_APPLICATION_CREDENTIAL, story.plane, ADMIN, live["metadata"]["uid"])
@@ -256,7 +256,7 @@ async def test_a_plane_that_cannot_replace_its_credential_is_not_asked(story):
 @pytest.mark.row("CR03")
 @pytest.mark.parametrize("obstacle", ["the role is removed", "the project is disabled"])
 @story_test
-async def test_a_refused_login_causes_at_most_one_password_for_each_generation_of_the_spec(story, obstacle):
+async def test_refused_login_causes_at_most_one_password_rotation_per_generation_of_the_spec(story, obstacle):
     account = await story.account_with_credential()
     if obstacle == "the role is removed":
         (grant,) = story.keystone.list("RoleAssignment", {"userID": account["userID"]})
@@ -274,7 +274,7 @@ async def test_a_refused_login_causes_at_most_one_password_for_each_generation_o
 
 
 @story_test
-async def test_a_rotation_replaces_a_hidden_password_that_was_changed_in_keystone(story):
+async def test_rotation_replaces_an_undelivered_password_that_was_changed_in_keystone(story):
     account = await story.account_with_credential()
     story.keystone.rows[account["userID"]].secret = "changed by hand"
     story.changed = True
@@ -287,7 +287,7 @@ async def test_a_rotation_replaces_a_hidden_password_that_was_changed_in_keyston
 @pytest.mark.parametrize("begun", [False, True], ids=["before the request", "after the request"])
 @pytest.mark.parametrize("owner", ["KeystoneService team-a/billing", "ControlPlane openstack/cp"])
 @story_test
-async def test_a_rotation_names_the_paused_service_or_plane_and_goes_on_afterwards(story, owner, begun):
+async def test_rotation_reports_a_paused_service_or_plane_and_resumes_when_unpaused(story, owner, begun):
     async def pause(value):
         if owner.startswith("KeystoneService"):
             await story.world.annotate(story.service, PAUSED, value)
@@ -310,7 +310,7 @@ async def test_a_rotation_names_the_paused_service_or_plane_and_goes_on_afterwar
 
 
 @story_test
-async def test_the_admin_credential_of_a_paused_plane_is_not_marked(story):
+async def test_admin_credential_of_a_paused_plane_is_not_rotated(story):
     before = await story.admin_credential()
     await story.korc_is("True")
     await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"metadata": {"annotations": {PAUSED: "true"}}})

@@ -41,7 +41,7 @@ async def assert_restored(story, former):
 
 @pytest.mark.parametrize("delivers", ["Password", "ApplicationCredential"])
 @story_test
-async def test_every_login_ends_and_an_undo_replaces_it(story, delivers):
+async def test_lockout_ends_every_login_and_undo_delivers_new_ones(story, delivers):
     account = {"project": {"name": "billing", "create": True}, "roles": ["admin"], "credentialType": delivers}
     await story.order(story.service, account=account)
     await story.turns(20)
@@ -67,7 +67,7 @@ async def test_every_login_ends_and_an_undo_replaces_it(story, delivers):
 
 
 @story_test
-async def test_children_without_an_order_are_locked_out_and_get_no_old_login_back(story):
+async def test_orphaned_children_are_locked_out_and_undo_restores_no_old_login(story):
     former = await logins(story)
     story.delivered.clear()
     for ref in story.refs("one"):
@@ -109,7 +109,7 @@ async def test_an_undo_does_not_enable_a_user_that_the_administrator_had_disable
 
 
 @story_test
-async def test_a_user_is_disabled_although_only_its_child_said_so(story):
+async def test_lockout_disables_a_reenabled_user_whose_child_still_shows_it_disabled(story):
     await story.user_is_disabled()
     await story.is_rotated("user")
     await story.turns(10)
@@ -119,7 +119,7 @@ async def test_a_user_is_disabled_although_only_its_child_said_so(story):
 
 
 @story_test
-async def test_a_repeated_request_disables_a_user_that_was_enabled_by_hand(story):
+async def test_repeated_lockout_disables_a_user_that_was_enabled_by_hand(story):
     lockout = LockedOut(story)
     await lockout.take()
     user_row(story).fields["enabled"] = True
@@ -151,7 +151,7 @@ async def test_the_planes_admin_is_not_disabled(story):
 @pytest.mark.parametrize("gateway", ["404", "503"])
 @pytest.mark.parametrize("after", [0, 1, 2, 3])
 @story_test
-async def test_nothing_counts_as_ended_while_a_gateway_answers(story, gateway, after):
+async def test_no_access_counts_as_ended_while_a_gateway_answers_for_keystone(story, gateway, after):
     former = await logins(story)
     lockout = LockedOut(story)
     if after:
@@ -172,7 +172,7 @@ async def test_nothing_counts_as_ended_while_a_gateway_answers(story, gateway, a
 
 
 @story_test
-async def test_a_user_is_not_taken_for_gone_if_an_outage_ends_between_its_import_and_the_proof(story):
+async def test_user_does_not_count_as_gone_if_an_outage_ends_between_two_probes(story):
     await story.gateway_answers("404")
     lockout = LockedOut(story)
     await lockout.take(1)
@@ -205,7 +205,7 @@ async def test_an_undo_right_after_the_lockout_leaves_working_secrets(story, tur
 
 
 @story_test
-async def test_orders_are_deleted_wholly_during_a_lockout(story):
+async def test_orders_can_be_fully_deleted_during_a_lockout(story):
     await LockedOut(story).take()
     await story.delete("one")
     await story.rests()
@@ -225,7 +225,7 @@ async def test_a_user_whose_password_secret_is_lost_is_locked_out_and_restored(s
 
 @pytest.mark.parametrize("regions", [False, True])
 @in_memory(Entries)
-async def test_endpoints_are_disabled_and_only_those_are_enabled_again(story, regions):
+async def test_undo_reenables_only_the_endpoints_that_the_lockout_disabled(story, regions):
     if regions:
         await story.korc_is_upgraded()
     await story.order(story.one, serviceType="workflow", endpoints=endpoints("public", "internal"))
@@ -259,7 +259,7 @@ async def test_an_endpoint_is_disabled_at_any_point_of_its_move_to_the_region(st
 
 
 @in_memory(Vhosts)
-async def test_broker_users_end_only_when_the_broker_confirms_it_and_the_vhost_stays(story):
+async def test_broker_users_count_as_ended_only_once_the_broker_confirms_it_and_the_vhost_stays(story):
     await story.is_placed("one")
     await story.turns(7, 1)
     former = await story.login()
@@ -292,7 +292,7 @@ async def test_an_undo_does_not_wait_for_the_broker_and_the_order_replaces_the_u
 
 
 @in_memory(Databases)
-async def test_database_users_end_only_when_the_server_answers_and_the_schema_stays(story):
+async def test_database_users_count_as_ended_only_once_the_server_answers_and_the_schema_stays(story):
     await story.is_placed("one")
     await story.turns(10)
     (former,) = story.mariadb.users

@@ -60,7 +60,7 @@ KNOWN: dict[str, Sequence[str]] = {
 
 
 @pytest.mark.parametrize("name", KNOWN)
-def test_a_known_story(name: str) -> None:
+def test_story_that_once_failed_passes(name: str) -> None:
     clock.run(Databases(V2_6).play(KNOWN[name]))
 
 
@@ -72,7 +72,7 @@ async def served(name: str) -> Databases:
     return story
 
 
-def test_a_dump_that_is_restored_during_the_deletion_stays() -> None:
+def test_schema_restored_from_a_dump_during_the_deletion_is_not_dropped() -> None:
     """A dump has the schema's comment, so the order's key no longer proves anything."""
 
     async def play() -> None:
@@ -93,7 +93,7 @@ def test_a_dump_that_is_restored_during_the_deletion_stays() -> None:
 
 
 @pytest.mark.parametrize("policy", ["Retain", "Delete"])
-def test_an_order_that_was_never_served_leaves_a_retained_schema_to_the_next(policy: str) -> None:
+def test_order_that_was_never_served_leaves_a_retained_schema_to_the_next_order(policy: str) -> None:
     async def play() -> None:
         story = await served("two")
         story.mariadb.schemas[SCHEMA].tables = 1
@@ -127,7 +127,7 @@ def test_a_schema_with_tables_stays_claimed_although_its_order_lost_the_status()
 
 
 @pytest.mark.parametrize("name", Databases.orders)
-def test_a_restored_order_gets_its_schema_or_the_one_that_the_operator_has_made(name: str) -> None:
+def test_restored_order_becomes_ready_with_its_old_or_a_recreated_schema(name: str) -> None:
     async def play() -> None:
         story = await served(name)
         await story.backup_is_made()
@@ -140,7 +140,7 @@ def test_a_restored_order_gets_its_schema_or_the_one_that_the_operator_has_made(
     clock.run(play())
 
 
-def test_a_deletion_names_the_session_that_holds_the_schema_and_ends_after_it() -> None:
+def test_deletion_reports_a_session_that_locks_the_schema_and_finishes_after_it_ends() -> None:
     async def play() -> None:
         story = await served("one")
         story.mariadb.schemas[SCHEMA].held = True
@@ -156,7 +156,7 @@ def test_a_deletion_names_the_session_that_holds_the_schema_and_ends_after_it() 
 
 
 @in_memory(Databases)
-async def test_an_immutable_secret_has_a_remedy_that_works(story):
+async def test_immutable_secret_is_reported_and_deleting_it_recovers(story):
     where = (SECRET, story.tenant, "one-credentials")
     await story.is_placed("one")
     await story.turns(6)

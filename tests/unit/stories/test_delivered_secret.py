@@ -59,7 +59,7 @@ async def test_a_tenant_without_a_backup_rotates_and_leaves_nothing(story):
 
 @pytest.mark.parametrize("part", DELIVERING)
 @plane_test
-async def test_formats_come_and_go_without_a_rotation_and_leave_other_keys(story, part):
+async def test_formats_are_added_and_removed_without_a_rotation_and_other_keys_stay(story, part):
     await tenant(story)
     ref, plain = story.part("one", part), await story.delivered_to(part)
     await story.admin.patch(SECRET, ref.namespace, f"{ref.name}-credentials", {"data": {"note": "eA=="}})

@@ -20,13 +20,13 @@ CONTROLLER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "theirs", "uid": 
 
 @pytest.mark.parametrize("kind", ["KeystoneUser", "KeystoneApplicationCredential", "MariaDBDatabase"])
 @pytest.mark.parametrize(("labelled", "owner"), [(False, NAMESPACE), (True, CONTROLLER)])
-def test_delivery_and_deletion_agree(kind: str, labelled: bool, owner: dict[str, Any]) -> None:
+def test_foreign_secret_is_neither_delivered_to_nor_deleted(kind: str, labelled: bool, owner: dict[str, Any]) -> None:
     marks = REGISTRY[kind].marks(OrderRef.parse(f"{kind}:team-a/f1"), "uid")
     meta = Meta(name="f1-credentials", labels=marks.labels if labelled else {}, owner_references=(owner,))
     assert (marks.delivered(meta), marks.sweeps("Secret", meta)) == (False, False)
 
 
-def test_a_secret_that_its_namespace_owns_outlives_the_order() -> None:
+def test_secret_owned_by_its_namespace_outlives_the_order() -> None:
     async def play() -> None:
         story = Databases(V2_6)
         await story.begins()

@@ -34,7 +34,7 @@ def group_id(story):
     ],
 )
 @story_test
-async def test_a_group_must_be_allowed_in_its_spelling_and_domain(story, group):
+async def test_group_must_be_allowed_with_its_exact_spelling_and_domain(story, group):
     await story.allow(GROUP)
     reason, message = await second(story, group, turns=2)
     assert (reason, "It has group 'Équipe livres' of domain 'corp'." in message) == ("GroupNotAllowed", True)
@@ -61,7 +61,7 @@ async def test_a_group_that_is_allowed_only_elsewhere_keeps_its_role_until_the_o
     [("that group in capitals", "DuplicateRoleAssignment"), ("that name without its accent", "GroupNameMismatch")],
 )
 @story_test
-async def test_another_spelling_neither_binds_nor_revokes_the_same_role(story, spelling, expected):
+async def test_order_for_another_spelling_of_a_group_neither_assigns_nor_revokes_its_role(story, spelling, expected):
     assert (await second(story, SPELLINGS[spelling]))[0] == expected
     await story.delete("two")
     await story.turns(8)
@@ -83,7 +83,7 @@ async def test_a_renamed_group_keeps_its_role_until_the_orders_for_both_names_ar
 
 @pytest.mark.row("R27")
 @story_test
-async def test_the_wait_for_a_domain_and_then_for_its_group_ends_by_itself(story):
+async def test_order_waits_for_a_missing_domain_and_group_and_recovers_when_they_exist(story):
     group = {"name": "developers", "domainName": "partners"}
     await story.allow(GROUP, group)
     reason, message = await second(story, group)
@@ -101,7 +101,7 @@ async def test_the_wait_for_a_domain_and_then_for_its_group_ends_by_itself(story
 
 
 @story_test
-async def test_a_group_that_is_made_again_before_it_has_its_role_is_searched_again(story):
+async def test_group_recreated_before_its_role_is_assigned_is_looked_up_again(story):
     await story.group_is_created("Default")
     story.korc.stalled.add("RoleAssignment")
     await second(story, {"name": GROUP["name"]})
@@ -115,7 +115,7 @@ async def test_a_group_that_is_made_again_before_it_has_its_role_is_searched_aga
 @pytest.mark.row("R28")
 @pytest.mark.parametrize("requests", range(6))
 @story_test
-async def test_a_deletion_during_an_outage_takes_only_the_ordered_role(story, requests):
+async def test_deletion_during_an_outage_revokes_only_the_ordered_role(story, requests):
     await story.keystone_stops_later(requests)
     await story.delete("one")
     await story.delete("project")
@@ -128,7 +128,7 @@ async def test_a_deletion_during_an_outage_takes_only_the_ordered_role(story, re
 
 
 @story_test
-async def test_a_group_gives_no_user_a_scope(story):
+async def test_role_of_a_group_does_not_count_as_a_users_role_on_the_project(story):
     user = OrderRef(kind=USER, cluster="", namespace=story.tenant, name="ann")
     story.all_refs = lambda: [user]
     await story.order(user, secret={"projectRef": {"name": "project"}})
@@ -137,7 +137,7 @@ async def test_a_group_gives_no_user_a_scope(story):
 
 
 @story_test
-async def test_a_cluster_without_the_kind_group_is_named(story):
+async def test_cluster_without_the_group_crd_is_reported(story):
     story.admin.lacks.add(KORC_KEYSTONE_GROUP)
     await story.group_is_created("Default")
     reason, message = await second(story, {"name": GROUP["name"]}, turns=1)

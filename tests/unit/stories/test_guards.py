@@ -34,7 +34,7 @@ async def served_entry(story):
 @pytest.mark.parametrize("status", ["404", "503"])
 @pytest.mark.parametrize("part", ["user", "project", "credential"])
 @story_test
-async def test_an_order_stays_while_a_gateway_answers_in_keystones_place(story, part, status):
+async def test_deletion_does_not_finish_while_a_gateway_answers_for_keystone(story, part, status):
     ref = story.part("one" if part == "credential" else "two", part)
     await story.order(ref)
     await story.turns(8, 1)
@@ -52,7 +52,7 @@ async def test_an_order_stays_while_a_gateway_answers_in_keystones_place(story, 
 
 @pytest.mark.parametrize("requests", range(8))
 @story_test
-async def test_a_credential_is_revoked_whichever_request_a_gateways_404_begins_with(story, requests):
+async def test_credential_is_revoked_whichever_request_the_gateways_404s_start_at(story, requests):
     story.keystone.gateway = 404
     story.keystone.stops_after = requests
     await story.part_is_deleted("credential")
@@ -64,7 +64,7 @@ async def test_a_credential_is_revoked_whichever_request_a_gateways_404_begins_w
 
 
 @story_test
-async def test_a_replaced_credential_that_cannot_be_revoked_turns_the_order_false(story):
+async def test_order_is_not_ready_while_a_replaced_credential_cannot_be_revoked(story):
     ref = story.part("one", "credential")
     await story.is_rotated("credential")
     await story.turns(8, 1)
@@ -94,7 +94,7 @@ async def test_a_revocation_that_begins_long_after_the_grace_period_leaves_the_o
 
 
 @story_test
-async def test_a_rotation_that_meets_a_gateways_404_goes_on_afterwards(story):
+async def test_rotation_interrupted_by_a_gateways_404_resumes(story):
     ref = story.part("one", "user")
     await story.is_rotated("user")
     await story.turns(2, 1)
@@ -161,7 +161,7 @@ async def test_a_service_with_a_disabled_user_is_deleted_by_a_restricted_admin(s
 
 @pytest.mark.parametrize("spec", [{"serviceType": "volumev3"}, {"serviceType": "workflow", "serviceName": "cinder"}])
 @entry_test
-async def test_a_left_service_gets_no_other_type_or_name(story, spec):
+async def test_leftover_service_cannot_be_given_another_type_or_name(story, spec):
     await served_entry(story)
     await story.strip(story.one)
     await story.order(story.one, endpoints=endpoints("public"), **spec)
@@ -176,7 +176,7 @@ async def test_a_left_service_gets_no_other_type_or_name(story, spec):
 
 @pytest.mark.parametrize(("part", "name"), [("user", " glance"), ("user", "other"), ("project", " service-glance")])
 @story_test
-async def test_a_left_user_or_project_gets_no_other_name(story, part, name):
+async def test_leftover_user_or_project_cannot_be_renamed(story, part, name):
     ref = story.part("one", part)
     await story.strip(ref)
     await story.order(ref, **{f"{part}Name": name})
@@ -186,7 +186,7 @@ async def test_a_left_user_or_project_gets_no_other_name(story, part, name):
 
 
 @in_memory(Databases)
-async def test_a_left_database_gives_no_access_to_another_schema(story):
+async def test_leftover_database_gives_no_access_to_another_schema(story):
     await story.ordering.order("one", databaseName="mine")
     await story.turns(6)
     await story.somebody_creates()
@@ -200,7 +200,7 @@ async def test_a_left_database_gives_no_access_to_another_schema(story):
 @pytest.mark.parametrize(("delivered", "generation"), [(True, 1), (False, 2)], ids=["same namespace", "next team"])
 @pytest.mark.parametrize("kind", ["user", "service"])
 @story_test
-async def test_a_left_password_stays_only_if_it_is_still_delivered(story, kind, delivered, generation):
+async def test_leftover_password_is_kept_only_if_it_is_still_delivered(story, kind, delivered, generation):
     ref = story.part("two", "user") if kind == "user" else story.service
     spec = {} if kind == "user" else {"account": {"project": {"name": "billing", "create": True}}}
     await story.order(ref, **spec)
@@ -240,7 +240,7 @@ async def test_an_entry_never_takes_over_an_endpoint_with_its_interface_and_url(
 
 
 @entry_test
-async def test_a_service_stays_if_the_plane_is_deleted_first(story):
+async def test_service_with_a_foreign_endpoint_stays_if_the_plane_is_deleted_first(story):
     theirs = add_endpoint(story, await served_entry(story), "internal")
     await story.world.delete_plane()
     await story.delete("one")

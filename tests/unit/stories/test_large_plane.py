@@ -37,7 +37,7 @@ def intercept(story, before):
 
 
 @plane_test
-async def test_the_planes_own_input_has_no_other_namespace(story):
+async def test_planes_step_input_omits_the_tenants_namespaces(story):
     await story.begins()
     await allow(story, NAMES)
     await story.edit_plane(namespaceAssignments=[{"namespace": each} for each in NAMES])
@@ -46,7 +46,7 @@ async def test_the_planes_own_input_has_no_other_namespace(story):
 
 
 @plane_test
-async def test_stores_that_exceed_one_step_are_written_by_later_ones(story):
+async def test_stores_that_do_not_fit_in_one_step_are_written_by_later_steps(story):
     refusing = set(NAMES[:60])
 
     async def slow(method, namespace):
@@ -77,7 +77,7 @@ async def test_stores_that_exceed_one_step_are_written_by_later_ones(story):
 
 
 @plane_test
-async def test_only_a_namespace_that_has_lost_a_part_of_its_store_is_visited(story):
+async def test_only_a_namespace_with_an_incomplete_store_is_read_or_written(story):
     visited = set()
 
     async def note(_method, namespace):

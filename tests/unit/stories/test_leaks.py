@@ -31,7 +31,7 @@ async def rotate_now(story, ref):
 
 @pytest.mark.parametrize("gateway", ["404", "503"])
 @story_test
-async def test_a_credential_that_korc_released_unseen_is_not_confirmed(story, gateway):
+async def test_revocation_is_not_confirmed_while_keystone_may_still_have_the_credential(story, gateway):
     ref = story.part("one", "credential")
     await story.turns(20, 1)
     leaked_id = (await story.world.live(ref))["status"]["credentialID"]
@@ -49,7 +49,7 @@ async def test_a_credential_that_korc_released_unseen_is_not_confirmed(story, ga
 
 
 @in_memory(Vhosts)
-async def test_a_user_is_not_confirmed_while_the_broker_is_silent(story):
+async def test_revocation_is_not_confirmed_while_the_broker_is_down(story):
     await story.is_placed("one")
     await story.turns(7, 1)
     leaked = await rotate_now(story, story.one)
@@ -65,7 +65,7 @@ async def test_a_user_is_not_confirmed_while_the_broker_is_silent(story):
 
 
 @in_memory(Databases)
-async def test_a_database_user_is_not_confirmed_while_the_server_is_silent(story):
+async def test_revocation_is_not_confirmed_while_mariadb_is_down(story):
     ref = story.ref("one")
     await story.is_placed("one")
     await story.turns(10)

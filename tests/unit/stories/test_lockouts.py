@@ -79,7 +79,7 @@ async def logs_in(story, part):
 
 
 @story_test
-async def test_old_paused_and_new_orders_are_refused_and_an_undo_serves_them_despite_a_pause(story):
+async def test_lockout_refuses_existing_paused_and_new_orders_and_undo_serves_them_all(story):
     user = story.part("one", "user")
     await pause(story, user)
     await revoked(story)
@@ -135,7 +135,7 @@ async def test_an_undo_does_not_wait_for_an_order_that_was_not_ready_before(stor
 
 
 @story_test
-async def test_a_frozen_namespace_is_found_by_its_children_and_named_by_the_undo(story):
+async def test_lockout_covers_a_frozen_namespace_and_undo_reports_its_orders_as_unassigned(story):
     await story.admin.patch(
         CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [], "korc": {"serviceRegistrations": None}}}
     )
@@ -147,7 +147,7 @@ async def test_a_frozen_namespace_is_found_by_its_children_and_named_by_the_undo
 
 
 @story_test
-async def test_the_access_has_not_ended_while_a_step_of_an_order_may_run(story):
+async def test_lockout_is_not_complete_while_a_step_of_an_order_may_still_run(story):
     role = story.part("one", "role")
     admitted_before = await story.world.inputs(role)
     await command(story)
@@ -182,7 +182,7 @@ async def test_a_revoke_during_an_undo_closes_the_gate_and_ends_the_new_credenti
 
 
 @story_test
-async def test_the_remedy_for_a_deleted_lease_works(story, capsys):
+async def test_revoke_and_undo_restore_access_after_the_lockouts_lease_was_deleted(story, capsys):
     await revoked(story)
     lockout = await recorded(story)
     await story.admin.delete(LEASE, story.plane, lockout.name, lockout.uid)
@@ -205,7 +205,7 @@ async def test_the_orders_of_a_locked_out_namespace_can_be_deleted(story):
 
 
 @story_test
-async def test_a_lease_in_the_tenants_namespace_does_not_count(story):
+async def test_lockout_lease_forged_in_the_tenants_namespace_is_ignored(story):
     await command(story)
     lockout = await recorded(story)
     forged = lockout.model_copy(update={"undo": True}).lease()
@@ -214,7 +214,7 @@ async def test_a_lease_in_the_tenants_namespace_does_not_count(story):
 
 
 @story_test
-async def test_the_command_changes_nothing_after_a_typing_error_or_without_a_yes(story, monkeypatch, capsys):
+async def test_command_changes_nothing_after_a_typo_or_without_confirmation(story, monkeypatch, capsys):
     for options, message in (
         ({"namespace": "tema-a"}, "no plane assigns tema-a.*Did you mean team-a?"),
         (
@@ -238,7 +238,7 @@ async def test_the_command_changes_nothing_after_a_typing_error_or_without_a_yes
 
 
 @story_test
-async def test_a_silent_worker_and_a_failed_pass_are_reported(story, monkeypatch, capsys):
+async def test_unresponsive_worker_and_a_failed_lockout_pass_are_reported(story, monkeypatch, capsys):
     await revoked(story)
     assert await command(story, timeout=20) == 1, "the report on the earlier request has counted"
     assert "no worker has answered" in capsys.readouterr().err

@@ -15,24 +15,24 @@ from tests.support.stories.story import Story
 
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("kind", KINDS)
-def test_an_order_that_nobody_disturbs_is_served(kind: type[Story], version: str) -> None:
+def test_undisturbed_order_is_served(kind: type[Story], version: str) -> None:
     """Otherwise the stories would prove nothing."""
     clock.run(undisturbed(kind(version)))
 
 
 @pytest.mark.parametrize("name", KNOWN)
-def test_what_was_taken_once_stays(name: str) -> None:
+def test_story_that_once_failed_passes(name: str) -> None:
     kind, korc, lines = KNOWN[name]
     clock.run(kind(korc).play([line.strip() for line in lines.splitlines()]))
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_any_story(kind: type[Story]) -> None:
+def test_reproducible_random_stories_keep_the_invariants(kind: type[Story]) -> None:
     stories(kind, KINDS[kind], derandomize=True)
 
 
 @pytest.mark.prove
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("kind", KINDS)
-def test_many_stories(kind: type[Story]) -> None:
+def test_many_fresh_random_stories_keep_the_invariants(kind: type[Story]) -> None:
     stories(kind, 50 * KINDS[kind], derandomize=False)

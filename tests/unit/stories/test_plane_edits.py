@@ -62,7 +62,7 @@ def id_of(keystone):
     ],
 )
 @edit_test
-async def test_a_mistake_reaches_neither_tenants_nor_korc(story, login, mistake, reason):
+async def test_wrong_plane_edit_reaches_neither_tenants_nor_korc(story, login, mistake, reason):
     await uses(story, login)
     before = await logins_in_use(story)
     await story.applies(**mistake)
@@ -99,7 +99,7 @@ async def test_a_new_login_is_delivered_only_after_its_probe(story):
 
 
 @edit_test
-async def test_an_edit_that_leaves_the_login_alone_writes_no_order(story):
+async def test_edit_that_does_not_affect_the_login_changes_no_order(story):
     before = [await story.world.live(ref) for ref in story.refs("one")]
     story.korc.stalled = {"Role"}
     await story.namespace_is_added()
@@ -109,7 +109,7 @@ async def test_an_edit_that_leaves_the_login_alone_writes_no_order(story):
 
 @LOGINS
 @edit_test
-async def test_a_deletion_goes_to_the_probed_keystone_while_another_is_refused(story, login):
+async def test_deletion_uses_the_probed_keystone_while_the_planes_new_keystone_is_refused(story, login):
     await uses(story, login)
     await story.applies(url=SECOND)
     await story.turns(6)
@@ -131,7 +131,7 @@ async def test_a_deletion_goes_to_the_probed_keystone_while_another_is_refused(s
 
 
 @edit_test
-async def test_another_keystone_is_accepted_by_its_id_alone(story):
+async def test_another_keystone_is_accepted_only_by_annotating_its_id(story):
     story.worked = set()
     story.holds = _nothing
     await story.applies(url=SECOND)
@@ -179,7 +179,7 @@ async def test_an_edit_of_the_secret_that_korc_reads_stops_the_orders_at_once(st
 
 
 @edit_test
-async def test_a_true_condition_of_an_earlier_release_stands_until_the_first_record(story):
+async def test_true_condition_of_an_earlier_release_holds_until_a_login_is_recorded(story):
     before = [await story.world.live(ref) for ref in story.refs("one")], await logins_in_use(story)
     await as_after_the_upgrade(story)
     story.korc.stalled = {"Role"}
@@ -194,7 +194,7 @@ async def test_a_true_condition_of_an_earlier_release_stands_until_the_first_rec
 @LOGINS
 @pytest.mark.parametrize("mistake", [{"url": SECOND}, {"domain": "Defualt"}, {"authority": "another one"}])
 @edit_test
-async def test_a_mistake_before_the_first_record_reaches_no_tenant(story, login, mistake):
+async def test_wrong_plane_edit_before_a_login_is_recorded_reaches_no_tenant(story, login, mistake):
     await uses(story, login)
     await as_after_the_upgrade(story)
     await story.applies(**mistake)
@@ -210,7 +210,7 @@ async def test_a_mistake_before_the_first_record_reaches_no_tenant(story, login,
 
 @LOGINS
 @edit_test
-async def test_refused_tokens_are_an_outage_that_heals(story, login):
+async def test_refused_tokens_are_reported_as_an_outage_and_the_plane_recovers(story, login):
     await uses(story, login)
     await story.tokens_are_refused()
     assert await story.reason() == WORKS
@@ -225,7 +225,7 @@ async def test_refused_tokens_are_an_outage_that_heals(story, login):
 @pytest.mark.parametrize(("login", "status"), [("password", 404), ("password", 503), ("credential", 401)])
 @pytest.mark.parametrize("has_token", [True, False])
 @edit_test
-async def test_a_gateways_answer_turns_the_plane_false_and_heals(story, login, status, has_token):
+async def test_gateway_error_makes_the_plane_not_ready_until_keystone_is_back(story, login, status, has_token):
     await uses(story, login)
     if not has_token:
         story.korc.restart()

@@ -53,7 +53,7 @@ async def status(story, part):
 
 @pytest.mark.parametrize("outage", OUTAGES)
 @story_test
-async def test_a_creation_and_a_rotation_recover(story, outage):
+async def test_creation_and_rotation_recover_within_two_minutes_of_an_outage(story, outage):
     begin_outage(story, outage)
     await story.order(story.part("two", "project"))
     await story.grace_ends()
@@ -68,7 +68,7 @@ async def test_a_creation_and_a_rotation_recover(story, outage):
 
 @pytest.mark.parametrize("outage", OUTAGES)
 @story_test
-async def test_a_deletion_recovers(story, outage):
+async def test_deletion_recovers_within_two_minutes_of_an_outage(story, outage):
     begin_outage(story, outage)
     await story.delete("one")
     await outage_lasts(story)
@@ -78,7 +78,7 @@ async def test_a_deletion_recovers(story, outage):
 
 
 @story_test
-async def test_resync_ends_the_pause_at_once(story):
+async def test_resync_ends_korcs_backoff_at_once(story):
     user = story.part("one", "user")
     begin_outage(story, "refused connections")
     await story.is_rotated("user")
@@ -92,7 +92,7 @@ async def test_resync_ends_the_pause_at_once(story):
 
 
 @story_test
-async def test_a_poll_finds_the_wake_up_due_and_a_forgotten_order_is_slowed_down(story):
+async def test_poll_notices_a_due_wakeup_of_korc_and_stops_fast_retries_after_hours(story):
     user = story.part("one", "user")
 
     async def check():
@@ -111,7 +111,7 @@ async def test_a_poll_finds_the_wake_up_due_and_a_forgotten_order_is_slowed_down
 
 
 @story_test
-async def test_a_refused_admin_is_tried_again_only_once_the_plane_has_logged_in(story):
+async def test_refused_admin_login_is_retried_only_after_the_plane_has_logged_in_again(story):
     project = story.part("two", "project")
     story.keystone.lockout_after = 100
     await story.admin_password_changes()
@@ -133,7 +133,7 @@ async def test_a_refused_admin_is_tried_again_only_once_the_plane_has_logged_in(
 
 
 @story_test
-async def test_a_wake_up_does_not_undo_a_change_by_the_administrator(story):
+async def test_waking_korc_does_not_reenable_a_user_that_the_administrator_disabled(story):
     """The outage begins between the import and K-ORC's write, so K-ORC is failing on the User itself."""
     user = story.part("one", "user")
     await story.is_rotated("user")
@@ -150,7 +150,7 @@ async def test_a_wake_up_does_not_undo_a_change_by_the_administrator(story):
 
 @pytest.mark.parametrize("disabled", [False, True])
 @in_memory(Entries)
-async def test_an_endpoint_is_woken_after_an_import(story, disabled):
+async def test_endpoint_edit_recovers_after_an_outage_without_reenabling_the_endpoint(story, disabled):
     await story.is_placed("one")
     await story.turns(10, 1)
     await story.edit(story.one, endpoints=endpoints("public", host="moved.example.org"))

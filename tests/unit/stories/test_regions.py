@@ -120,7 +120,7 @@ def test_the_children_follow_from_the_order_and_the_planes_region(kind):
 @pytest.mark.row("CE09", "C12")
 @both_kinds
 @pytest.mark.parametrize("set_by_hand", [False, True])
-def test_an_endpoint_moves_without_a_gap_although_each_step_is_killed(kind, set_by_hand, monkeypatch):
+def test_endpoint_moves_to_its_region_without_a_gap_although_each_step_is_killed(kind, set_by_hand, monkeypatch):
     async def play():
         story = kind(MAIN)
         await story.serve()
@@ -142,7 +142,7 @@ def test_an_endpoint_moves_without_a_gap_although_each_step_is_killed(kind, set_
 
 @pytest.mark.parametrize("set_by_hand", [False, True])
 @pytest.mark.parametrize("writes", [3, 5, 6, 10])
-def test_a_service_that_is_deleted_during_the_move_leaves_nothing(writes, set_by_hand, monkeypatch):
+def test_service_deleted_while_its_endpoint_moves_to_the_region_leaves_nothing(writes, set_by_hand, monkeypatch):
     async def play():
         story = Service(MAIN)
         await story.serve()
@@ -235,7 +235,7 @@ def test_a_move_never_adopts_an_administrators_endpoint_with_the_same_url(kind, 
 
 
 @pytest.mark.parametrize("plain", ["has the same endpoint", "has no id"])
-def test_a_plain_child_beside_cobaltcores_regional_one_goes_and_writes_nothing(plain):
+def test_regionless_duplicate_of_cobaltcores_endpoint_child_is_removed_harmlessly(plain):
     """An earlier release has made it, or a restore has brought it back."""
 
     async def play():
@@ -260,7 +260,7 @@ def test_a_plain_child_beside_cobaltcores_regional_one_goes_and_writes_nothing(p
     clock.run(play())
 
 
-def test_the_region_import_goes_with_the_catalog_block():
+def test_region_import_is_deleted_with_the_catalog_block():
     async def play():
         story = Service(MAIN)
         await story.korc_is_upgraded()
@@ -272,7 +272,7 @@ def test_the_region_import_goes_with_the_catalog_block():
     clock.run(play())
 
 
-def test_a_region_import_that_somebody_deletes_does_not_fail_working_endpoints():
+def test_deleted_region_import_does_not_fail_working_endpoints():
     async def play():
         story = Service(MAIN)
         await story.korc_is_upgraded()

@@ -119,7 +119,7 @@ async def test_a_change_by_hand_is_reported_and_left_alone_until_it_is_undone(
 
 
 @story_test
-async def test_only_the_remedy_of_a_deleted_owner_is_named(story):
+async def test_resync_reports_a_deleted_service_and_user_without_remedies_for_their_dependents(story):
     await story.with_service()
     story.changed = True
     story.keystone.remove(story.only("Service"))
@@ -130,7 +130,7 @@ async def test_only_the_remedy_of_a_deleted_owner_is_named(story):
 
 
 @story_test
-async def test_a_second_resync_within_a_minute_is_announced_and_then_answered(story):
+async def test_second_resync_within_a_minute_is_postponed_and_then_answered(story):
     user = story.keystone.rows[story.only("User")]
     story.changed = True
     user.fields["name"] = "other"
@@ -147,7 +147,7 @@ async def test_a_second_resync_within_a_minute_is_announced_and_then_answered(st
 
 
 @story_test
-async def test_a_finding_outlasts_its_run_and_ends_without_a_resync(story):
+async def test_finding_survives_a_new_run_and_clears_without_a_resync(story):
     ref = story.ref_of("project")
     project = story.keystone.rows[story.only("Project")]
     story.changed = True
@@ -171,7 +171,7 @@ async def test_a_finding_outlasts_its_run_and_ends_without_a_resync(story):
 
 
 @story_test
-async def test_a_rename_does_not_stop_the_orders_that_go_by_id(story):
+async def test_renamed_project_does_not_stop_orders_that_use_its_id(story):
     story.changed = True
     story.keystone.rows[story.only("Project")].fields["name"] = "other"
     await story.resync("project")
@@ -192,7 +192,7 @@ async def test_a_credential_waits_while_its_last_role_is_withdrawn(story):
 @pytest.mark.parametrize("gateway", [None, 404])
 @pytest.mark.parametrize("after_the_first_proof", [False, True])
 @story_test
-async def test_an_outage_is_no_finding_and_the_question_is_repeated(story, gateway, after_the_first_proof):
+async def test_outage_is_not_a_finding_and_the_check_is_repeated(story, gateway, after_the_first_proof):
     ref = story.ref_of("role")
     await story.world.reconcile(ref, resync=True)
     if after_the_first_proof:
@@ -222,7 +222,7 @@ async def test_a_refused_admin_is_not_tried_again_without_a_resync(story):
 
 
 @story_test
-async def test_an_id_alone_ends_no_finding(story):
+async def test_probe_that_returns_only_an_id_does_not_clear_a_finding(story):
     user = story.keystone.rows[story.only("User")]
     story.changed = True
     user.fields["enabled"] = False
@@ -245,7 +245,7 @@ async def test_a_paused_or_frozen_order_writes_no_probe(story):
 
 
 @story_test
-async def test_a_teardown_removes_the_probes_of_an_open_question(story):
+async def test_teardown_removes_the_probes_of_an_unfinished_resync(story):
     for ref in story.refs("one"):
         await story.world.reconcile(ref, resync=True)
     await story.turns(1, 1)
@@ -273,7 +273,7 @@ async def test_the_orders_of_a_deleted_project_can_be_deleted(story):
 
 
 @story_test
-async def test_an_annotation_that_is_no_finding_is_ignored_and_replaced(story):
+async def test_malformed_finding_annotation_is_ignored_and_replaced(story):
     name = f"{prefix(story.ref_of('user'))}user"
     await story.admin.patch(KORC_USER, story.plane, name, {"metadata": {"annotations": {FINDING: "[]"}}})
     await story.turns(1, 1)

@@ -23,7 +23,7 @@ async def test_of_two_orders_whose_probes_both_find_nothing_only_the_first_gets_
 
 @pytest.mark.parametrize("part", ["user", "project", "role"])
 @story_test
-async def test_an_order_that_others_refer_to_keeps_its_children(story, part):
+async def test_deleted_order_keeps_its_children_while_other_orders_refer_to_it(story, part):
     ref = story.part("one", part)
     await story.delete_order(ref)
     removal = await story.world.torn_down(ref)

@@ -80,7 +80,7 @@ async def test_a_renamed_project_stops_no_rotation(story, kind):
 
 @pytest.mark.parametrize("kind", KINDS)
 @story_test
-async def test_a_rotation_that_keystone_refuses_for_three_minutes_is_reported_and_goes_on_by_itself(story, kind):
+async def test_rotation_refused_by_keystone_is_reported_after_three_minutes_and_recovers(story, kind):
     ref, _ = await holder(story, kind)
     story.keystone.credential_limit = 1
     await rotate(story, ref)
@@ -99,7 +99,7 @@ async def test_a_rotation_that_keystone_refuses_for_three_minutes_is_reported_an
 
 @pytest.mark.parametrize("due", [False, True], ids=["requested", "one grace period before the expiry"])
 @story_test
-async def test_any_other_wait_is_reported_only_near_the_expiry(story, due):
+async def test_other_rotation_delays_are_reported_only_near_the_expiry(story, due):
     ref = story.part("one", "credential")
     await story.edit(story.part("one", "user"), rotation={"interval": "0s"})
     story.keystone.up = False
@@ -130,7 +130,7 @@ async def test_orders_go_on_with_the_current_password_while_keystone_refuses_the
 @pytest.mark.parametrize("head_start", range(3))
 @pytest.mark.parametrize("first", ["user", "credential"])
 @story_test
-async def test_password_and_credential_take_turns(story, first, head_start):
+async def test_password_and_credential_rotations_never_send_a_wrong_password(story, first, head_start):
     story.korc.restart()
     story.korc.stalled = {"ApplicationCredential"}
     await story.is_rotated(first)
@@ -181,7 +181,7 @@ async def test_a_refused_password_is_not_tried_again_until_it_has_changed(story,
 @pytest.mark.parametrize("noun", ["user", "project"])
 @pytest.mark.parametrize("kind", KINDS)
 @story_test
-async def test_a_login_that_was_refused_for_a_disabled_resource_goes_on_once_that_is_enabled(story, kind, noun):
+async def test_rotation_blocked_by_a_disabled_resource_resumes_once_it_is_enabled(story, kind, noun):
     ref, _ = await holder(story, kind)
     row = story.keystone.rows[getattr(await logs_in(story, ref), noun)]
     row.fields["enabled"] = False
@@ -284,7 +284,7 @@ def secrets_in_keystone(story, user):
 @pytest.mark.parametrize("status", [False, True], ids=["without status", "with status"])
 @pytest.mark.parametrize("kind", KINDS)
 @story_test
-async def test_a_credential_from_before_a_rotation_is_replaced_and_the_lost_one_is_named(story, kind, status):
+async def test_credential_restored_from_before_a_rotation_is_replaced_and_the_lost_one_is_named(story, kind, status):
     ref, user = await holder(story, kind, gracePeriod="0s")
     revoked = (await story.auth(ref))["application_credential_secret"]
     await story.backup_is_made()
@@ -331,7 +331,7 @@ async def test_a_secret_that_was_revoked_gets_no_grace_period_after_a_restore(st
 
 
 @story_test
-async def test_a_name_that_somebody_has_taken_is_skipped_and_left_alone(story):
+async def test_generation_whose_name_is_taken_is_skipped_and_the_foreign_credential_stays(story):
     ref, user = await holder(story, "credential")
     theirs = story.keystone.create(
         "ApplicationCredential", {"name": f"{prefix(ref)}credential-v2", "userID": user}, SOMEBODY

@@ -34,7 +34,7 @@ async def names(story, kind, namespace=None):
 
 
 @plane_test
-async def test_the_logins_have_the_url_and_the_region_that_tenants_receive(story):
+async def test_admin_logins_use_the_same_url_and_region_that_tenants_receive(story):
     await story.write("keystone-admin", password=ADMIN_PASSWORD["password"] + "\r\n", cacert="the CA")
     bundle = {"caBundleSecretRef": {"name": "keystone-admin", "key": "cacert"}}
     await story.apply_plane(external=bundle, region="West")
@@ -63,7 +63,7 @@ async def test_a_plane_without_its_secret_names_it_and_recovers(story):
 
 @pytest.mark.parametrize("url", [URL, URL + "/", URL.removesuffix("/v3")])
 @plane_test
-async def test_the_users_own_login_is_copied_and_never_written(story, url):
+async def test_hand_written_login_secret_is_copied_and_never_modified(story, url):
     await story.write(WRITING, clouds_yaml=own_login(url=url))
     before = await story.admin.get(SECRET, story.plane, WRITING)
     await story.apply_plane()
@@ -96,7 +96,7 @@ async def test_a_login_that_disagrees_with_the_spec_is_not_used(story, document,
 
 
 @plane_test
-async def test_a_foreign_secret_with_the_name_of_the_second_login_is_left_alone(story):
+async def test_foreign_secret_named_like_korcs_clouds_yaml_is_left_alone(story):
     await story.write(READING, clouds_yaml="theirs")
     await story.write("keystone-admin", password=ADMIN_PASSWORD["password"])
     await story.apply_plane()
@@ -155,7 +155,7 @@ async def test_a_short_outage_stops_no_order_and_a_long_one_is_reported(story):
 
 
 @plane_test
-async def test_korcs_silence_neither_makes_a_plane_ready_nor_stops_one(story):
+async def test_unresponsive_korc_does_not_change_the_planes_readiness(story):
     story.korc.stalled = {"Role"}
     await story.write("keystone-admin", password=ADMIN_PASSWORD["password"])
     await story.apply_plane()
@@ -226,7 +226,7 @@ async def test_only_the_oldest_plane_of_a_namespace_is_served(story):
 
 
 @plane_test
-async def test_nothing_is_written_while_the_reference_operator_renews_its_lease(story):
+async def test_nothing_is_written_while_cobaltcore_renews_its_lease(story):
     spec = {"holderIdentity": "pod", "renewTime": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"}
     await story.admin.create(LEASE, {"metadata": {"name": REFERENCE_LEASE, "namespace": "c5c3-system"}, "spec": spec})
     await story.write("keystone-admin", password=ADMIN_PASSWORD["password"])
@@ -245,7 +245,7 @@ async def test_nothing_is_written_while_the_reference_operator_renews_its_lease(
     ],
 )
 @plane_test
-async def test_a_managed_plane_and_one_of_the_reference_operator_are_skipped(story, change):
+async def test_managed_planes_and_planes_of_cobaltcore_are_skipped(story, change):
     await story.apply_plane()
     await story.admin.patch(CONTROL_PLANE, story.plane, "cp", change)
     before = story.admin.version
@@ -254,7 +254,7 @@ async def test_a_managed_plane_and_one_of_the_reference_operator_are_skipped(sto
 
 
 @plane_test
-async def test_stores_are_written_where_credentials_are_kept_and_a_foreign_one_stays(story):
+async def test_stores_are_created_in_the_planes_and_allowed_namespaces_and_a_foreign_store_stays(story):
     theirs = {"metadata": {"name": "openbao-tenant-store", "namespace": "team-b"}, "spec": {"provider": {}}}
     theirs = await story.admin.create(SECRET_STORE, theirs)
     story.serve(openbao_url="https://openbao.example.org:8200")
@@ -268,7 +268,7 @@ async def test_stores_are_written_where_credentials_are_kept_and_a_foreign_one_s
 
 
 @plane_test
-async def test_a_login_that_is_being_deleted_is_reported_with_its_remedy(story):
+async def test_login_secret_that_is_being_deleted_is_reported_with_a_remedy(story):
     await story.begins()
     held = await story.admin.patch(
         SECRET, story.plane, WRITING, {"metadata": {"finalizers": ["openstack.k-orc.cloud/user"]}}
@@ -282,7 +282,7 @@ async def test_a_login_that_is_being_deleted_is_reported_with_its_remedy(story):
 
 
 @plane_test
-async def test_the_users_own_login_gives_way_to_the_password_once_it_has_the_planes_labels(story):
+async def test_hand_written_login_is_replaced_once_it_has_the_planes_labels(story):
     await story.write(WRITING, clouds_yaml=own_login())
     await story.begins()
     labels = {"c5c3.io/controlplane-name": "cp", "c5c3.io/controlplane-namespace": story.plane}

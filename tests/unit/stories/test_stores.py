@@ -31,7 +31,7 @@ async def policies(story):
 
 
 @story_test
-async def test_a_deleted_store_is_released_and_the_backups_stay(story):
+async def test_deleted_store_is_not_held_by_push_secrets_and_the_backups_stay(story):
     backups = dict(story.backups.bao)
     store = await delete_store(story)
     await story.turns(3, 1)
@@ -46,7 +46,7 @@ async def test_a_deleted_store_is_released_and_the_backups_stay(story):
 
 
 @story_test
-async def test_an_order_that_has_released_the_store_still_deletes_its_backup(story):
+async def test_order_that_detached_from_a_deleted_store_still_deletes_its_backup(story):
     user, credential = story.part("one", "user"), story.part("one", "credential")
     await story.world.annotate(user, "c5c3.io/paused", "true")
     await delete_store(story)
@@ -78,7 +78,7 @@ async def test_a_failed_push_is_repeated_within_a_minute(story):
 
 
 @story_test
-async def test_the_second_order_of_a_name_names_the_first(story):
+async def test_second_order_for_a_secret_name_reports_the_first_order(story):
     twin = OrderRef(kind=CREDENTIAL, cluster="", namespace=story.tenant, name="one-user")
     story.all_refs, story.orders = lambda: [twin], ()
     story.holds = story.backups.turn  # the invariants would take the user's Secret for the twin's

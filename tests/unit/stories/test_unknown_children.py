@@ -95,7 +95,7 @@ async def test_a_role_that_leaves_the_spec_is_revoked_and_its_import_stays_for_a
 
 
 @story_test
-async def test_a_removed_account_takes_along_only_the_unknown_children_that_hold_its_user(story):
+async def test_removing_the_account_deletes_only_unknown_children_that_refer_to_its_user(story):
     await story.add_domain_role()
     unrelated = await story.add(KORC_USER, "second-user", name="second")
     await story.registered.edit(story.service, account=None)

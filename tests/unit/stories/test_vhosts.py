@@ -46,7 +46,7 @@ def refusing(story, error, when):
 
 @pytest.mark.row("Q03", "Q25")
 @story_test
-async def test_what_the_bus_lacks_reads_on_both_conditions_and_heals(story):
+async def test_each_missing_broker_prerequisite_is_reported_on_both_conditions_and_recovers(story):
     async def reads(reason):
         await story.turns(1)
         assert await reasons(story) == (reason, reason)
@@ -116,7 +116,7 @@ async def test_a_foreign_object_of_a_childs_name_is_never_written_or_deleted(sto
 
 @pytest.mark.row("Q07", "Q08")
 @story_test
-async def test_each_wait_has_its_reason_and_a_permission_follows_its_user(story):
+async def test_each_wait_has_its_reason_and_the_permission_is_created_after_the_user(story):
     async def reads(reason, words):
         await story.world.reconcile(story.one)
         found, message = await reported(story, story.one)
@@ -146,7 +146,7 @@ async def test_each_wait_has_its_reason_and_a_permission_follows_its_user(story)
 
 @pytest.mark.row("Q12")
 @story_test
-async def test_a_raised_generation_waits_for_the_grace_and_a_refused_one_gives_way_to_a_higher(story):
+async def test_raised_generation_waits_for_the_grace_period_and_a_higher_one_replaces_a_failed_one(story):
     await served(story)
     await story.is_rotated()
     await story.turns(6, 1)
@@ -166,7 +166,7 @@ async def test_a_raised_generation_waits_for_the_grace_and_a_refused_one_gives_w
 
 @pytest.mark.row("Q09")
 @story_test
-async def test_a_kept_user_goes_after_two_empty_lists_with_all_replicas_ready_in_between(story):
+async def test_old_user_is_deleted_after_two_empty_connection_lists_with_all_replicas_ready(story):
     await story.client_connects()
     await story.is_due()
     await story.turns(6, 1)
@@ -184,7 +184,7 @@ async def test_a_kept_user_goes_after_two_empty_lists_with_all_replicas_ready_in
 
 @pytest.mark.row("Q14")
 @story_test
-async def test_after_a_lost_status_the_delivered_user_is_live_again_and_a_stray_goes(story):
+async def test_after_a_lost_status_the_delivered_user_is_kept_and_a_stray_user_is_deleted(story):
     await served(story)
     await story.is_due()
     await story.turns(8, 100)
@@ -199,7 +199,7 @@ async def test_after_a_lost_status_the_delivered_user_is_live_again_and_a_stray_
 
 @pytest.mark.row("Q18")
 @story_test
-async def test_a_policy_that_cannot_be_written_keeps_only_the_vhost(story):
+async def test_failed_policy_write_blocks_only_the_vhosts_deletion(story):
     await served(story)
     await story.delete("one")
     with refusing(
@@ -236,7 +236,7 @@ async def test_a_frozen_or_paused_order_changes_nothing_and_keeps_its_status(sto
 
 @pytest.mark.row("Q28")
 @story_test
-async def test_an_order_of_the_reference_is_carried_on_without_a_write(story):
+async def test_order_from_cobaltcore_is_taken_over_without_a_write(story):
     """CobaltCore's children have no tag, no annotation and no immutable Secret, and the order's policy."""
     await served(story)
     await story.admin.patch(

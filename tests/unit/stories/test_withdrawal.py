@@ -40,7 +40,7 @@ async def roles_in_token(story):
 
 @pytest.mark.parametrize("upgraded", [False, True])
 @story_test
-async def test_a_role_that_is_bound_later_causes_one_rotation_and_an_upgrade_none(story, upgraded):
+async def test_role_assigned_later_causes_one_rotation_and_an_upgrade_causes_none(story, upgraded):
     if upgraded:
         name, unmarked = f"{prefix(story.part('one', 'credential'))}credential-v1", {"c5c3.io/credential-roles": None}
         await story.admin.patch(KORC_APPLICATION_CREDENTIAL, story.plane, name, {"metadata": {"annotations": unmarked}})
@@ -63,7 +63,7 @@ async def test_a_credential_that_has_lost_all_its_roles_is_replaced_within_a_gra
 
 @pytest.mark.row("R14")
 @story_test
-async def test_only_the_last_role_is_held_by_credentials_and_stops_new_ones(story):
+async def test_only_deletion_of_the_last_role_waits_for_credentials_and_blocks_new_ones(story):
     second, first = await second_role(story), story.part("one", "role")
     await story.edit(story.part("one", "credential"), rotation={"gracePeriod": "0s"})
     await story.turns(20)
@@ -123,7 +123,7 @@ async def held_and_deleted(story, part, finalizer):
 @pytest.mark.parametrize("end", ["released", "ten minutes", "de-listed"])
 @pytest.mark.parametrize("part", ["credential", "user", "service"])
 @story_test
-async def test_k_orc_gets_time_to_delete_what_uses_the_delivered_secret(story, part, end):
+async def test_deletion_gives_korc_time_to_remove_objects_that_use_the_delivered_secret(story, part, end):
     ref, auth = await held_and_deleted(story, part, "openstack.k-orc.cloud/network")
     await story.turns(12)
     reason, message = await reported(story, ref)
@@ -165,7 +165,7 @@ async def with_another_region(story, **catalog):
 
 @pytest.mark.parametrize("how", ["deleted", "block removed"])
 @story_test
-async def test_a_service_with_endpoints_of_others_stays_and_the_log_names_it(story, how, caplog):
+async def test_service_with_foreign_endpoints_stays_and_is_logged(story, how, caplog):
     service, theirs = await with_another_region(story)
     with caplog.at_level(logging.INFO, "activities"):
         await (story.delete_order(story.service) if how == "deleted" else story.edit(story.service, catalog=None))

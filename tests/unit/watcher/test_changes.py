@@ -105,7 +105,7 @@ def put(found: Object, path: str, value: Any) -> Object:
         ("secret", "metadata/deletionTimestamp", "2026-11-30T00:00:00Z", True),
     ],
 )
-def test_a_change_is_what_a_decision_reads(kind: str, path: str, value: object, changed: bool) -> None:
+def test_only_fields_that_a_decision_reads_count_as_changes(kind: str, path: str, value: object, changed: bool) -> None:
     facts, before = FACTS[kind], MADE[kind]
     after = put(before, path, value)
     assert (changes.digest(facts(before)) != changes.digest(facts(after))) is changed
@@ -121,7 +121,7 @@ def test_a_change_is_what_a_decision_reads(kind: str, path: str, value: object, 
         (ready(order(deletionTimestamp="2026-11-30T00:00:00Z")), False),
     ],
 )
-def test_converged_is_ready_at_the_present_generation(found: Object, converged: bool) -> None:
+def test_order_is_converged_only_if_ready_at_its_current_generation(found: Object, converged: bool) -> None:
     assert changes.converged(found) is converged
 
 
@@ -146,7 +146,7 @@ LEAVING: Any = {"deletionTimestamp": "2026-11-30T00:00:00Z"}
         (put(part("a-probe"), "spec/managementPolicy", "managed"), False),
     ],
 )
-def test_well_is_available_as_it_is_written_and_there_to_stay(found: Object, well: bool) -> None:
+def test_child_is_healthy_only_if_available_current_and_not_being_deleted(found: Object, well: bool) -> None:
     assert changes.healthy(found) is well
 
 
@@ -160,12 +160,14 @@ def test_well_is_available_as_it_is_written_and_there_to_stay(found: Object, wel
         (part("backup"), False),
     ],
 )
-def test_delivered_is_ready_and_there_to_stay(found: Object, delivered: bool) -> None:
+def test_delivery_object_counts_as_delivered_only_if_ready_and_not_being_deleted(
+    found: Object, delivered: bool
+) -> None:
     assert changes.delivered(found) is delivered
 
 
 @pytest.mark.parametrize("field", ["uid", "generation", "labels", "annotations", "ownerReferences"])
-def test_what_people_write_is_told_from_what_controllers_say(field: str) -> None:
+def test_written_digest_changes_with_user_edits_but_not_with_status_updates(field: str) -> None:
     found = says(part("endpoint", annotations={"a": "b"}), "Available", "True")
     assert changes.written(put(found, f"metadata/{field}", "other")) != changes.written(found)
     assert changes.written(put(found, "metadata/resourceVersion", "9")) == changes.written(found)
@@ -173,7 +175,7 @@ def test_what_people_write_is_told_from_what_controllers_say(field: str) -> None
     assert changes.written(secret("s", version="8")) != changes.written(secret("s", version="7"))
 
 
-def test_a_child_nobody_has_looked_at_says_nothing() -> None:
+def test_child_counts_as_without_status_until_it_is_reported_on_or_deleted() -> None:
     assert changes.without_status(child())
     assert not changes.without_status(child(status="False"))
     assert not changes.without_status(child(deletionTimestamp="2026-11-30T00:00:00Z"))
@@ -181,7 +183,7 @@ def test_a_child_nobody_has_looked_at_says_nothing() -> None:
 
 @pytest.mark.parametrize("broken", [{}, {"metadata": None}, {"metadata": {}, "status": [], "spec": "x"},
                                     {"metadata": {}, "status": {"conditions": ["x", None]}}])  # fmt: skip
-def test_what_other_people_write_is_never_too_strange(broken: Object) -> None:
+def test_malformed_objects_do_not_raise(broken: Object) -> None:
     for facts in FACTS.values():
         assert changes.digest(facts(broken))
     assert not changes.converged(broken)
@@ -190,7 +192,7 @@ def test_what_other_people_write_is_never_too_strange(broken: Object) -> None:
 @pytest.mark.parametrize(
     ("status", "reason"), [("False", "Success"), ("True", "TransientError"), ("False", "InvalidConfiguration")]
 )
-def test_an_available_child_whose_update_failed_is_not_well(status: str, reason: str) -> None:
+def test_available_child_whose_update_failed_is_not_healthy(status: str, reason: str) -> None:
     found = says(part("endpoint"), "Available", "True")
     found["status"]["conditions"].append({"type": "Progressing", "status": status, "reason": reason})
     assert changes.healthy(found) is (reason == "Success")

@@ -69,7 +69,7 @@ async def test_only_changed_and_unready_orders_are_signalled(installation: Insta
 
 
 @clock.virtual
-async def test_another_release_signals_all_and_an_interrupted_start_is_continued(installation: Installation) -> None:
+async def test_new_release_signals_all_orders_and_an_interrupted_start_resumes(installation: Installation) -> None:
     await start(*installation)
     first = await start(*installation, release="2", seconds=5.5)
     assert 0 < len(first) < len(NAMES)
@@ -78,7 +78,7 @@ async def test_another_release_signals_all_and_an_interrupted_start_is_continued
 
 @pytest.mark.parametrize("changed", ["secretstores", "secrets"])
 @clock.virtual
-async def test_a_changed_store_or_authority_reaches_the_planes_orders(installation: Installation, changed: str) -> None:
+async def test_changed_store_or_ca_secret_signals_the_planes_orders(installation: Installation, changed: str) -> None:
     server, _ = installation
     external = {"authURL": "https://keystone/v3", "caBundleSecretRef": {"name": "authority"}}
     server.of("controlplanes").objects[0]["spec"]["services"] = {"keystone": {"mode": "External", "external": external}}
@@ -91,7 +91,7 @@ async def test_a_changed_store_or_authority_reaches_the_planes_orders(installati
 
 
 @clock.virtual
-async def test_a_change_of_a_referred_order_reaches_the_one_that_refers_to_it(installation: Installation) -> None:
+async def test_change_of_a_referenced_order_signals_the_referring_order(installation: Installation) -> None:
     server, _ = installation
     assignment = ready(order("role", "a", finalizers=["c5c3.io/keystoneroleassignment-teardown"]))
     assignment["spec"] |= {"userRef": {"name": "a"}, "projectRef": {"name": "a"}, "role": "member"}
@@ -102,7 +102,7 @@ async def test_a_change_of_a_referred_order_reaches_the_one_that_refers_to_it(in
 
 
 @clock.virtual
-async def test_a_usable_checkpoint_is_not_needed(installation: Installation) -> None:
+async def test_corrupt_checkpoint_signals_all_orders(installation: Installation) -> None:
     server, _ = installation
     server.of("leases").objects = [{"metadata": {"name": NAME, "annotations": {FINGERPRINTS: "x"}}}]
     assert sorted(await start(*installation)) == list(NAMES)
@@ -137,7 +137,7 @@ async def test_runs_that_temporal_has_lost_are_started_within_a_minute(installat
 
 
 @clock.virtual
-async def test_a_start_finds_an_unchanged_order_without_a_run(installation: Installation) -> None:
+async def test_start_signals_an_unchanged_order_that_has_no_run(installation: Installation) -> None:
     _, cluster = installation
     await start(*installation)
     signaller = Recorder()
@@ -148,7 +148,7 @@ async def test_a_start_finds_an_unchanged_order_without_a_run(installation: Inst
 
 
 @clock.virtual
-async def test_a_secret_that_is_older_than_its_plane_is_no_change(installation: Installation) -> None:
+async def test_secret_that_predates_the_planes_reference_to_it_is_not_a_change(installation: Installation) -> None:
     server, _ = installation
     server.of("secrets").objects = [secret("authority", namespace="openstack")]
     running_watcher = asyncio.create_task(start(*installation, seconds=130))

@@ -41,21 +41,21 @@ def signalled(house: House) -> str:
     return " ".join(sorted(ref.name for ref in house.changed()))
 
 
-def test_a_store_that_becomes_ready() -> None:
+def test_store_that_becomes_ready_signals_its_waiting_orders() -> None:
     house = waiting(KEYSTONE_SERVICE, "SecretStoreNotReady")
     for namespace, status, expected in (("team-a", "False", ""), ("team-b", "True", ""), ("team-a", "True", "a b c")):
         house.handler(SECRET_STORE).on_event("MODIFIED", says(part(STORE, namespace=namespace), "Ready", status))
         assert signalled(house) == expected
 
 
-def test_a_deleted_store_of_a_namespace_with_services() -> None:
+def test_deleted_store_signals_the_services_of_its_namespace() -> None:
     house = waiting(KEYSTONE_SERVICE, "WaitingForServiceAccounts")
     for namespace, expected in (("team-b", ""), ("team-a", "a b c done")):
         house.handler(SECRET_STORE).on_event("DELETED", part(STORE, namespace=namespace))
         assert signalled(house) == expected
 
 
-def test_a_service_whose_rotation_was_requested() -> None:
+def test_service_change_signals_the_credentialrotation_that_targets_it() -> None:
     house = waiting(KEYSTONE_SERVICE, "WaitingForServiceAccounts")
     house.handler(CREDENTIAL_ROTATION).listed([{**order("rotation"), "spec": {"keystoneService": "a"}}])
     for name, expected in (("b", False), ("a", True)):
@@ -63,20 +63,20 @@ def test_a_service_whose_rotation_was_requested() -> None:
         assert ("rotation" in signalled(house)) is expected
 
 
-def test_a_client_certificate_that_is_issued() -> None:
+def test_issued_client_certificate_signals_the_waiting_orders() -> None:
     house = waiting(MARIADB_DATABASE, "WaitingForClientCertificate")
     for namespace, expected in (("team-a", ""), ("openstack", "a b c")):
         house.handler(SECRET).on_event("ADDED", secret(CLIENT, namespace=namespace))
         assert signalled(house) == expected
 
 
-def test_a_name_that_another_order_releases() -> None:
+def test_deleted_order_signals_the_orders_that_collide() -> None:
     house = waiting(KEYSTONE_PROJECT, "ProjectCollision")
     house.handler(KEYSTONE_PROJECT).on_event("DELETED", order("done"))
     assert signalled(house) == "a b c done"
 
 
-async def test_one_probe_of_the_mariadb_serves_all_orders() -> None:
+async def test_one_mariadb_probe_signals_all_waiting_orders() -> None:
     house = waiting(MARIADB_DATABASE, "ClusterNotReady")
     async with serving() as (server, cluster):
         probes = Probes(house.index, {"": cluster}, house._enqueue)
@@ -89,7 +89,7 @@ async def test_one_probe_of_the_mariadb_serves_all_orders() -> None:
         assert len(server.of("mariadbs").requests) == 2
 
 
-async def test_openbao_is_sealed_then_refuses_then_recovers(tmp_path: Path) -> None:
+async def test_waiting_orders_are_signalled_as_openbao_unseals_and_recovers(tmp_path: Path) -> None:
     house = waiting(MARIADB_DATABASE, "OpenBaoError")
     async with serving() as (server, cluster):
         with scripted_openbao.serving(tmp_path) as bao:
@@ -108,7 +108,7 @@ async def test_openbao_is_sealed_then_refuses_then_recovers(tmp_path: Path) -> N
             assert bao.calls == [HEALTH] * 6
 
 
-async def test_the_trials_of_a_dependency_that_keeps_refusing_become_rare() -> None:
+async def test_trial_signals_back_off_while_a_dependency_keeps_refusing() -> None:
     house = waiting(MARIADB_DATABASE, "OpenBaoError")
     probes = Probes(house.index, {}, house._enqueue)  # without a cluster, OpenBao counts as available
     await probes.round()

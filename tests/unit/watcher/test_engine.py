@@ -111,7 +111,7 @@ async def test_a_cluster_that_returns_from_a_long_outage_has_its_orders_signalle
 
 
 @clock.virtual
-async def test_each_source_wakes_its_orders_on_both_clusters(rig: Rig) -> None:
+async def test_each_source_signals_its_orders_on_both_clusters(rig: Rig) -> None:
     async with serving() as (target, _), running(rig.engine):
         rig.server.of("secrets").objects = [registration("edge-1", target.url)]
         target.objects = [ready(order("far"))]
@@ -127,7 +127,7 @@ async def test_each_source_wakes_its_orders_on_both_clusters(rig: Rig) -> None:
 
 
 @clock.virtual
-async def test_a_bad_registration_disturbs_nobody_and_is_read_again_when_corrected(
+async def test_bad_cluster_registration_affects_no_other_and_is_reread_when_corrected(
     rig: Rig, caplog: pytest.LogCaptureFixture
 ) -> None:
     secrets = rig.server.of("secrets")
@@ -226,7 +226,7 @@ async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registr
 
 
 @clock.virtual
-async def test_who_has_a_database_on_a_cluster_is_signalled_when_it_is_heard_again(rig: Rig) -> None:
+async def test_orders_with_a_database_on_a_cluster_are_signalled_when_it_reconnects(rig: Rig) -> None:
     """Objects deleted there in the meantime appear in none of our lists."""
     keystone = {"services": {"keystone": {"targetClusterRef": {"name": "edge-1"}}}}
     rig.server.of("controlplanes").objects = [{**plane(), "spec": keystone}]
@@ -241,7 +241,7 @@ async def test_who_has_a_database_on_a_cluster_is_signalled_when_it_is_heard_aga
 
 
 @clock.virtual
-async def test_a_write_to_a_registration_that_says_the_same_starts_nothing_anew(rig: Rig) -> None:
+async def test_unchanged_cluster_registration_restarts_no_stream(rig: Rig) -> None:
     secrets = rig.server.of("secrets")
     async with serving() as (target, _):
         secrets.objects = [registration("edge-1", target.url)]
@@ -292,7 +292,7 @@ async def test_silent_watches_are_replaced_before_readiness_fails(rig: Rig) -> N
 
 
 @clock.virtual
-async def test_a_dead_target_cluster_is_a_metric_and_no_outage(rig: Rig) -> None:
+async def test_dead_target_cluster_shows_in_a_metric_but_does_not_fail_readiness(rig: Rig) -> None:
     rig.server.of("secrets").objects = [registration("dead", "http://127.0.0.1:9")]
     async with running(rig.engine):
         await until(lambda: rig.engine.engaged.get("dead"))
@@ -305,7 +305,7 @@ async def test_a_dead_target_cluster_is_a_metric_and_no_outage(rig: Rig) -> None
 
 
 @clock.virtual
-async def test_kinds_that_are_not_installed_are_no_outage(rig: Rig) -> None:
+async def test_uninstalled_kinds_do_not_fail_readiness(rig: Rig) -> None:
     for plural in ("keystoneroleassignments", "keystoneapplicationcredentials"):
         rig.server.of(plural).always = lambda: web.Response(status=404, text="404 page not found\n")
     rig.server.objects = [order()]
@@ -316,7 +316,7 @@ async def test_kinds_that_are_not_installed_are_no_outage(rig: Rig) -> None:
 
 @pytest.mark.row("S21")
 @clock.virtual
-async def test_registrations_are_served_at_home_and_without_external_secrets_too(rig: Rig) -> None:
+async def test_keystoneservices_are_watched_on_the_management_cluster_even_without_external_secrets(rig: Rig) -> None:
     for plural in ("pushsecrets", "externalsecrets"):
         rig.server.of(plural).always = lambda: web.Response(status=404, text="404 page not found\n")
     secrets = rig.server.of("secrets")
@@ -341,7 +341,7 @@ async def test_registrations_are_served_at_home_and_without_external_secrets_too
 
 
 @clock.virtual
-async def test_an_api_server_that_was_away_is_heard_again(rig: Rig) -> None:
+async def test_events_resume_after_an_api_server_outage(rig: Rig) -> None:
     async with running(rig.engine):
         await until(lambda: rig.engine.stale(30) == [])
         servers = [rig.server, *(rig.server.of(p) for p in ("projects", "controlplanes", "secrets"))]
@@ -387,7 +387,7 @@ async def test_no_order_is_signalled_at_a_start_before_its_children_are_listed(r
 
 
 @clock.virtual
-async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
+async def test_order_whose_run_was_ended_is_signalled_without_an_event(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The order may wait for something unwatched, so no event would restart its run."""
@@ -420,7 +420,9 @@ async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
 
 
 @clock.virtual
-async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_run_briefly_missing_from_the_list_does_not_count_as_lost(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Visibility lags, so a run that just started or continued as new may be missing from the list."""
     rig.server.objects = [ready(order("served"))]
     rig.signaller.open = [ref("served")]
@@ -445,7 +447,7 @@ async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, mon
 
 
 @clock.virtual
-async def test_runs_are_counted_and_a_loss_that_the_count_hides_is_found_later(
+async def test_lost_run_hidden_by_an_equal_count_is_found_by_a_later_list(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rig.server.objects = [ready(order("lost"))]
@@ -492,7 +494,7 @@ async def test_a_stopped_run_is_started_again_if_its_order_exists(rig: Rig, monk
 
 @pytest.mark.row("S22", "T13")
 @clock.virtual
-async def test_a_storm_of_childrens_events_is_one_signal_in_five_seconds(rig: Rig) -> None:
+async def test_storm_of_child_events_causes_one_signal_every_five_seconds(rig: Rig) -> None:
     """With the product's own rates."""
     names, projects = [f"child-{number}" for number in range(200)], rig.server.of("projects")
     rig.server.objects = [ready(order())]

@@ -71,7 +71,7 @@ def house() -> House:
     return house
 
 
-def test_an_order_is_its_own_event_on_its_own_cluster(house: House) -> None:
+def test_order_event_signals_that_order_on_its_own_cluster(house: House) -> None:
     house.handler(KEYSTONE_PROJECT, "edge-1").on_event("MODIFIED", order(generation=2))
     assert house.changed() == {ref(cluster="edge-1")}
 
@@ -98,7 +98,7 @@ def test_a_child_signals_the_order_its_labels_name(house: House) -> None:
         None,
     ],
 )  # fmt: skip
-def test_a_child_without_all_three_labels_is_nobodys(house: House, labels: dict[str, str] | None) -> None:
+def test_child_without_all_three_labels_signals_no_order(house: House, labels: dict[str, str] | None) -> None:
     house.handler(KORC_PROJECT).on_event("ADDED", child(status="True", labels=labels))
     assert house.changed() == set()
 
@@ -111,7 +111,7 @@ def test_a_child_that_changes_its_labels_signals_both_orders(house: House) -> No
     assert house.changed() == {ref(), ref("other")}
 
 
-def test_our_own_creation_of_a_child_is_no_event_and_what_follows_is(house: House) -> None:
+def test_creation_of_a_child_signals_nothing_but_its_first_status_does(house: House) -> None:
     handler = house.handler(KORC_PROJECT)
     handler.on_event("ADDED", child())
     assert house.changed() == set()
@@ -122,7 +122,7 @@ def test_our_own_creation_of_a_child_is_no_event_and_what_follows_is(house: Hous
 
 
 @pytest.mark.parametrize("kind", [KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL])
-def test_what_names_a_project_signals_it_in_its_own_namespace_and_cluster(house: House, kind: Kind) -> None:
+def test_referring_order_signals_its_project_in_the_same_namespace_and_cluster(house: House, kind: Kind) -> None:
     source = OrderRef(kind=kind.kind, cluster="", namespace="team-a", name="on-reporting")
     house.handler(kind).on_event("ADDED", naming("reporting"))
     assert house.changed() == {source, ref()}
@@ -152,7 +152,7 @@ def test_a_plane_signals_its_orders_on_every_cluster_and_no_others(house: House)
     assert house.changed() == {ref(), ref(cluster="edge-1")}
 
 
-def test_an_order_without_a_planes_namespace_means_its_own(house: House) -> None:
+def test_plane_reference_without_a_namespace_means_the_orders_namespace(house: House) -> None:
     near = order("near")
     del near["spec"]["controlPlaneRef"]["namespace"]
     house.handler(KEYSTONE_PROJECT).on_event("ADDED", near)
@@ -161,7 +161,7 @@ def test_an_order_without_a_planes_namespace_means_its_own(house: House) -> None
     assert house.changed() == {ref("near")}
 
 
-def test_a_plane_signals_the_orders_of_the_moment(house: House) -> None:
+def test_plane_change_signals_the_orders_that_currently_refer_to_it(house: House) -> None:
     handler = house.handler(CONTROL_PLANE)
     handler.on_event("ADDED", plane())
     house.handler(KEYSTONE_PROJECT).on_event("DELETED", order())
@@ -171,14 +171,14 @@ def test_a_plane_signals_the_orders_of_the_moment(house: House) -> None:
     assert house.changed() == {ref("later"), ref(cluster="edge-1")}
 
 
-def test_status_and_finalizer_writes_of_our_own_are_no_event(house: House) -> None:
+def test_our_own_status_and_finalizer_writes_signal_nothing(house: House) -> None:
     handler = house.handler(KEYSTONE_PROJECT)
     handler.on_event("MODIFIED", order(finalizers=[FINALIZER]))
     handler.on_event("MODIFIED", ready(order(finalizers=[FINALIZER], resourceVersion="6")))
     assert house.changed() == set()
 
 
-def test_an_order_that_lost_our_finalizer_or_its_status_is_an_event_once(house: House) -> None:
+def test_order_that_lost_our_finalizer_or_its_status_is_signalled_once(house: House) -> None:
     """`kubectl replace` with the order's own file takes the finalizer off, and changes nothing that people write."""
     handler, whole = house.handler(KEYSTONE_PROJECT), ready(order(finalizers=[FINALIZER]))
     handler.on_event("MODIFIED", whole)
@@ -191,7 +191,7 @@ def test_an_order_that_lost_our_finalizer_or_its_status_is_an_event_once(house: 
         assert house.changed() == set()
 
 
-def test_an_order_that_is_let_go_is_no_event_for_it(house: House) -> None:
+def test_release_of_our_finalizer_signals_nothing(house: House) -> None:
     handler = house.handler(KEYSTONE_PROJECT)
     handler.on_event("MODIFIED", order(finalizers=[FINALIZER, "example.org/theirs"], deletionTimestamp=DELETING))
     house.changed()
@@ -199,20 +199,20 @@ def test_an_order_that_is_let_go_is_no_event_for_it(house: House) -> None:
     assert house.changed() == set()
 
 
-def test_a_new_list_says_what_vanished_and_what_came_and_what_changed(house: House) -> None:
+def test_relist_signals_deleted_added_and_changed_orders(house: House) -> None:
     house.handler(KEYSTONE_PROJECT).listed([order("other", plane="cp-ext", generation=2), order("new")])
     assert house.changed() == {ref(), ref("other"), ref("new")}
     assert ref() not in house.index
     assert ref("new") in house.index
 
 
-def test_a_new_list_that_says_nothing_new_signals_nobody(house: House) -> None:
+def test_relist_without_changes_signals_nothing(house: House) -> None:
     house.handler(KEYSTONE_PROJECT).listed([order(), ready(order("other", plane="cp-ext"))])
     house.handler(CONTROL_PLANE).listed([])
     assert house.changed() == set()
 
 
-def test_a_plane_that_vanished_while_nobody_listened_signals_its_orders(house: House) -> None:
+def test_plane_missing_from_a_relist_signals_its_orders(house: House) -> None:
     handler = house.handler(CONTROL_PLANE)
     handler.on_event("ADDED", plane())
     house.changed()
@@ -220,7 +220,7 @@ def test_a_plane_that_vanished_while_nobody_listened_signals_its_orders(house: H
     assert house.changed() == {ref(), ref(cluster="edge-1")}
 
 
-def test_a_cold_start_names_the_unconverged_first() -> None:
+def test_cold_start_puts_unconverged_orders_first() -> None:
     house = House()
     leaving = order("leaving", deletionTimestamp=DELETING, finalizers=[FINALIZER])
     house.handler(KEYSTONE_PROJECT).listed(
@@ -233,7 +233,7 @@ def test_a_cold_start_names_the_unconverged_first() -> None:
     assert ref("leaving") in house.index
 
 
-def test_an_order_on_its_way_out_without_our_finalizer_is_never_started(house: House) -> None:
+def test_deleted_order_without_our_finalizer_never_starts_a_run(house: House) -> None:
     handler = house.handler(KEYSTONE_PROJECT)
     handler.on_event("MODIFIED", order(deletionTimestamp=DELETING, finalizers=["somebody/else"]))
     assert house.changed() == {ref()}, "a run that is open looks again"
@@ -243,7 +243,7 @@ def test_an_order_on_its_way_out_without_our_finalizer_is_never_started(house: H
 @pytest.mark.parametrize(
     "broken", [{}, {"metadata": {}}, {"metadata": {"name": "x", "labels": "y"}}, {"metadata": None}]
 )
-def test_an_object_that_cannot_be_read_concerns_nobody_and_stops_nothing(house: House, broken: Object) -> None:
+def test_malformed_object_does_not_stop_later_events(house: House, broken: Object) -> None:
     for kind in (KORC_PROJECT, CONTROL_PLANE, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_PROJECT):
         house.handler(kind).on_event("ADDED", broken)
         house.handler(kind).on_event("DELETED", broken)
@@ -251,7 +251,7 @@ def test_an_object_that_cannot_be_read_concerns_nobody_and_stops_nothing(house: 
     assert ref() in house.changed()
 
 
-def test_what_is_nothing_to_an_order_that_is_ready(house: House) -> None:
+def test_only_probe_events_and_healthy_children_are_irrelevant_to_a_ready_order(house: House) -> None:
     """Only probe events and events of an Available child without foreign writes are irrelevant."""
     handler = house.handler(KORC_PROJECT)
     managed, probe = child(), {**child("project-probe"), "spec": {"managementPolicy": "unmanaged"}}
@@ -294,7 +294,7 @@ def test_the_index_knows_which_orders_are_ready(house: House) -> None:
     assert not house.index.is_ready(ref())
 
 
-def test_something_was_said_of_an_order_only_at_its_generation(house: House) -> None:
+def test_order_counts_as_reported_only_at_its_current_generation(house: House) -> None:
     handler = house.handler(KEYSTONE_PROJECT)
     told = ready(order(), "False")
     edited = {**told, "metadata": {**told["metadata"], "generation": 2}}
@@ -304,7 +304,7 @@ def test_something_was_said_of_an_order_only_at_its_generation(house: House) -> 
         assert house.index.is_unreported(ref()) is unreported, found
 
 
-def test_a_list_in_pages_is_one_list() -> None:
+def test_paginated_list_is_treated_as_one_list() -> None:
     """Changes in the pages of an interrupted list still count when a later list completes."""
     house = House()
     handler = house.handler(KEYSTONE_PROJECT)
@@ -322,7 +322,7 @@ def test_a_list_in_pages_is_one_list() -> None:
     assert house.changed() == {ref("a"), ref("c"), ref("d")}
 
 
-def test_a_secret_that_the_planes_broker_names_concerns_its_vhosts_alone() -> None:
+def test_secret_named_by_the_planes_broker_signals_only_its_vhosts() -> None:
     house = House()
     vhost = OrderRef.parse("RabbitMQVhost:team-a/jobs")
     with_broker = plane()

@@ -90,7 +90,7 @@ def test_a_child_beside_the_plane_signals_the_order_of_its_three_labels(house: H
 
 @pytest.mark.row("M28")
 @pytest.mark.parametrize("kind", AT_HOME, ids=lambda kind: kind.kind)
-def test_a_label_that_is_missing_names_nobody(house: House, kind: Kind) -> None:
+def test_child_with_a_missing_label_signals_no_order(house: House, kind: Kind) -> None:
     for gone in ownership_labels(database()):
         found = made(database())
         del found["metadata"]["labels"][gone]
@@ -100,7 +100,7 @@ def test_a_label_that_is_missing_names_nobody(house: House, kind: Kind) -> None:
 
 
 @pytest.mark.parametrize("kind", AT_HOME, ids=lambda kind: kind.kind)
-def test_labels_in_a_namespace_that_an_order_has_nothing_in_are_anybodys_writing(house: House, kind: Kind) -> None:
+def test_labels_in_a_namespace_where_the_order_has_no_children_are_ignored(house: House, kind: Kind) -> None:
     for namespace, of in (("team-b", database()), ("team-a", database(cluster=EDGE))):
         house.handler(kind).on_event("ADDED", made(of, namespace))
         house.handler(kind).on_event("MODIFIED", made(of, namespace, version="8"))
@@ -112,7 +112,7 @@ def test_labels_in_a_namespace_that_an_order_has_nothing_in_are_anybodys_writing
 
 
 @pytest.mark.row("M28")
-def test_databases_signal_only_from_where_a_plane_has_its_keystone(house: House) -> None:
+def test_database_child_signals_only_from_the_cluster_and_namespace_of_keystone(house: House) -> None:
     near, far = database(), database(cluster=EDGE)
 
     def change(cluster: str, namespace: str, of: OrderRef) -> set[OrderRef]:
@@ -136,7 +136,7 @@ def test_databases_signal_only_from_where_a_plane_has_its_keystone(house: House)
 
 
 @pytest.mark.row("M28")
-def test_the_secret_beside_an_order_signals_it_on_its_own_cluster(house: House) -> None:
+def test_delivered_secret_signals_its_order_on_the_same_cluster(house: House) -> None:
     for cluster in ("", EDGE):
         handler = house.handler(SECRET, cluster)
         handler.on_event("ADDED", beside("reports"))
@@ -153,7 +153,7 @@ def test_the_secret_beside_an_order_signals_it_on_its_own_cluster(house: House) 
 
 
 @pytest.mark.row("M28")
-def test_labels_on_a_target_cluster_are_anybodys_writing(house: House) -> None:
+def test_labels_on_a_target_cluster_are_ignored(house: House) -> None:
     handler = house.handler(SECRET, EDGE)
     for version in ("7", "8"):
         handler.on_event("MODIFIED", made(database(), "team-a", version=version))
@@ -161,7 +161,7 @@ def test_labels_on_a_target_cluster_are_anybodys_writing(house: House) -> None:
 
 
 @pytest.mark.row("M28")
-def test_a_plane_signals_its_orders_wherever_they_are_when_its_credentials_flip(house: House) -> None:
+def test_change_of_a_planes_database_credentials_condition_signals_its_orders_everywhere(house: House) -> None:
     def condition(status: str, type_: str = "DBCredentialsReady") -> Object:
         found = plane()
         found["spec"]["infrastructure"] = {"database": {"clusterRef": {"name": "mariadb"}}}
@@ -181,7 +181,7 @@ def test_a_plane_signals_its_orders_wherever_they_are_when_its_credentials_flip(
     assert house.changed() == mine, "a condition that is gone has flipped"
 
 
-def test_what_is_well_again_is_nothing_to_a_ready_order(house: House) -> None:
+def test_database_turning_ready_is_irrelevant_to_a_ready_order_but_a_new_secret_is_not(house: House) -> None:
     house.handler(DATABASE).on_event("ADDED", made(database()))
     house.handler(DATABASE).on_event("MODIFIED", says(made(database()), "Ready", "True"))
     assert house.irrelevant_when_ready[-1]
@@ -192,12 +192,12 @@ def test_what_is_well_again_is_nothing_to_a_ready_order(house: House) -> None:
     assert not house.irrelevant_when_ready[-1], "a credential that was issued anew has to be delivered"
 
 
-def test_every_kind_that_is_taken_back_is_watched() -> None:
+def test_every_kind_that_teardown_deletes_is_watched() -> None:
     assert {children.resource for children in removal.CHILDREN} <= {*AT_HOME, DATABASE}
     assert KIND.finalizer == "c5c3.io/mariadbdatabase-teardown"
 
 
-def test_a_plane_that_cannot_be_read_places_nothing(house: House) -> None:
+def test_malformed_plane_spec_does_not_raise(house: House) -> None:
     for spec in (
         None,
         {"services": None},
@@ -231,7 +231,7 @@ def test_labels_on_a_target_cluster_wake_no_order_of_the_management_cluster(of: 
 
 
 @pytest.mark.parametrize("kind", AT_HOME, ids=lambda kind: kind.kind)
-def test_labels_that_were_listed_before_their_order_wake_it_from_its_own_places_alone(kind: Kind) -> None:
+def test_child_listed_before_its_order_signals_it_only_from_the_orders_own_namespaces(kind: Kind) -> None:
     """The location of an order's children is unknown until the order is indexed."""
     house = House()
     house.handler(kind).listed([made(database(), "theirs"), made(database(), "openstack")])
@@ -250,7 +250,7 @@ def tls(**more: Any) -> Object:
     return edited({"infrastructure": {"database": database}, **more})
 
 
-def test_what_a_plane_names_wakes_the_orders_that_are_built_from_it(house: House) -> None:
+def test_secret_named_by_a_plane_signals_the_orders_that_use_it(house: House) -> None:
     """The database's CA, the login and the store, on the management cluster and on Keystone's target cluster."""
     ours = {database(), database(cluster=EDGE)}
     house.handler(CONTROL_PLANE).on_event("MODIFIED", tls())
@@ -279,7 +279,7 @@ def test_what_a_plane_names_wakes_the_orders_that_are_built_from_it(house: House
 
 
 @pytest.mark.parametrize("kind", [SECRET_STORE, CLUSTER_SECRET_STORE], ids=lambda kind: kind.kind)
-def test_a_store_that_moves_wakes_the_orders_of_its_planes(house: House, kind: Kind) -> None:
+def test_edited_store_signals_the_orders_of_its_planes(house: House, kind: Kind) -> None:
     name, namespace = "openbao-tenant-store", "openstack"
     if kind is CLUSTER_SECRET_STORE:
         name, namespace = "shared", ""
@@ -297,7 +297,7 @@ def test_a_store_that_moves_wakes_the_orders_of_its_planes(house: House, kind: K
 
 
 @pytest.mark.parametrize("cluster", ["", EDGE])
-def test_a_strangers_secret_that_goes_wakes_the_database_that_waits_for_its_name(house: House, cluster: str) -> None:
+def test_deleted_foreign_secret_signals_the_database_that_waits_for_its_name(house: House, cluster: str) -> None:
     strangers = made(None, "team-a", name="reports-credentials")
     house.handler(SECRET, cluster).on_event("ADDED", strangers)
     house.changed()

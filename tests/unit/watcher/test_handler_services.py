@@ -59,7 +59,7 @@ def said(kind: Kind, found: Object, status: str) -> Object:
 # -- the table ----------------------------------------------------------------------------------------------------
 
 
-def test_each_kind_is_one_stream_and_each_kind_of_order_is_heard() -> None:
+def test_each_kind_has_one_stream_and_every_order_and_child_kind_is_watched() -> None:
     kinds = [source.kind for source in sources_of(REGISTRY)]
     assert len(kinds) == len(set(kinds))
     assert {source.kind for source in sources_of(REGISTRY) if source.is_order} == set(REGISTRY.resources.values())
@@ -67,7 +67,7 @@ def test_each_kind_is_one_stream_and_each_kind_of_order_is_heard() -> None:
     assert children <= {kind.kind for kind in kinds}
 
 
-def test_no_registration_and_nothing_of_one_is_looked_for_on_target_clusters(house: House) -> None:
+def test_keystoneservices_and_their_children_are_not_watched_on_target_clusters(house: House) -> None:
     away = {source.kind for source in sources_of(REGISTRY) if source.on_targets}
     assert not away & {KEYSTONE_SERVICE, *KORC, *DELIVERY}
     # Secrets are watched there, because of database deliveries. A registration's labels on them are untrusted.
@@ -76,7 +76,7 @@ def test_no_registration_and_nothing_of_one_is_looked_for_on_target_clusters(hou
     assert house.changed() == set()
 
 
-def test_of_secrets_only_the_metadata_is_heard() -> None:
+def test_only_secrets_are_watched_as_metadata_only() -> None:
     assert [source.kind for source in sources_of(REGISTRY) if source.metadata_only] == [SECRET]
 
 
@@ -84,7 +84,7 @@ def test_of_secrets_only_the_metadata_is_heard() -> None:
 
 
 @pytest.mark.row("S21")
-def test_a_registration_is_its_own_event(house: House) -> None:
+def test_keystoneservice_is_signalled_by_its_edits_but_not_by_our_own_writes(house: House) -> None:
     house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", order("images", generation=2))
     assert house.changed() == {service()}
     house.handler(KEYSTONE_SERVICE).on_event(
@@ -100,7 +100,7 @@ def test_a_registration_is_its_own_event(house: House) -> None:
 
 @pytest.mark.row("S21")
 @pytest.mark.parametrize("kind", [*KORC, *DELIVERY, SECRET], ids=lambda kind: kind.kind)
-def test_what_it_made_signals_the_registration_that_both_labels_name(house: House, kind: Kind) -> None:
+def test_child_signals_the_keystoneservice_that_its_two_labels_name(house: House, kind: Kind) -> None:
     handler, made = house.handler(kind), part("made", of=service())
     handler.on_event("ADDED", made)
     assert house.changed() == set(), "who made it knows of it"
@@ -128,7 +128,7 @@ def test_what_it_made_signals_the_registration_that_both_labels_name(house: Hous
         {"c5c3.io/keystoneproject-name": "images", "c5c3.io/keystoneproject-namespace": "team-a"},
     ],
 )
-def test_half_a_name_is_nobodys(house: House, kind: Kind, labels: dict[str, str] | None) -> None:
+def test_child_with_only_one_label_signals_no_order(house: House, kind: Kind, labels: dict[str, str] | None) -> None:
     handler, made = house.handler(kind), part("made", labels=labels)
     for type_, found in (("ADDED", made), ("MODIFIED", said(kind, made, "True")), ("DELETED", made)):
         handler.on_event(type_, found)
@@ -136,7 +136,7 @@ def test_half_a_name_is_nobodys(house: House, kind: Kind, labels: dict[str, str]
 
 
 @pytest.mark.row("S21")
-def test_a_project_of_k_orcs_is_a_project_orders_or_a_registrations(house: House) -> None:
+def test_korc_project_signals_its_keystoneproject_or_its_keystoneservice(house: House) -> None:
     house.handler(KORC_PROJECT).on_event("ADDED", child("a", of=ref("images"), status="False"))
     assert house.changed() == {ref("images")}
     house.handler(KORC_PROJECT).on_event("ADDED", says(part("b", of=service()), "Available", "False"))
@@ -145,7 +145,7 @@ def test_a_project_of_k_orcs_is_a_project_orders_or_a_registrations(house: House
 
 @pytest.mark.row("S21")
 @pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
-def test_a_delivery_object_signals_its_controller_in_its_own_namespace(house: House, kind: Kind) -> None:
+def test_delivery_object_signals_its_controlling_order_in_the_same_namespace(house: House, kind: Kind) -> None:
     handler = house.handler(kind)
     handler.on_event("ADDED", said(kind, owned("backup"), "True"))
     assert house.changed() == {service()}
@@ -164,7 +164,7 @@ def test_a_delivery_object_signals_its_controller_in_its_own_namespace(house: Ho
 
 
 @pytest.mark.row("S21")
-def test_the_consumer_secret_signals_the_registration_that_its_name_speaks_of_if_there_is_one(house: House) -> None:
+def test_delivered_secret_signals_the_existing_keystoneservice_of_its_name(house: House) -> None:
     assert delivery.consumer_name(service()) == CONSUMER
     handler = house.handler(SECRET)
     handler.on_event("ADDED", secret(CONSUMER))
@@ -187,7 +187,7 @@ def test_the_consumer_secret_signals_the_registration_that_its_name_speaks_of_if
 
 
 @pytest.mark.row("S21", "A20")
-def test_a_consumer_secret_is_missed_though_it_was_there_before_its_registration_was_known() -> None:
+def test_loss_of_a_delivered_secret_is_noticed_even_if_it_was_listed_before_its_order() -> None:
     house = House()
     house.handler(SECRET).listed([secret(CONSUMER), secret("volumes-credentials")])
     house.handler(KEYSTONE_SERVICE).listed([order("images")])
@@ -196,7 +196,7 @@ def test_a_consumer_secret_is_missed_though_it_was_there_before_its_registration
 
 
 @pytest.mark.row("S21")
-def test_a_secret_of_nobodys_is_not_even_remembered(house: House) -> None:
+def test_unrelated_secret_is_not_kept_in_memory(house: House) -> None:
     handler = house.handler(SECRET)
     for version in range(3):
         handler.on_event("MODIFIED", secret("theirs", version=str(version)))
@@ -209,7 +209,7 @@ def test_a_secret_of_nobodys_is_not_even_remembered(house: House) -> None:
 
 
 @pytest.mark.row("S21")
-def test_a_plane_signals_the_registrations_of_every_namespace(house: House) -> None:
+def test_plane_signals_its_keystoneservices_in_every_namespace(house: House) -> None:
     handler = house.handler(CONTROL_PLANE)
     everyone = {service(), service("volumes"), service(namespace="team-b"), ref("images")}
     house.handler(KEYSTONE_SERVICE).on_event("ADDED", order("elsewhere", plane="cp-ext"))
@@ -237,7 +237,7 @@ def irrelevant_when_ready(house: House, kind: Kind, type_: str, found: Object) -
 
 
 @pytest.mark.parametrize("kind", [*KORC, *DELIVERY], ids=lambda kind: kind.kind)
-def test_that_all_is_well_is_nothing_new_until_somebody_writes(house: House, kind: Kind) -> None:
+def test_healthy_child_is_irrelevant_to_a_ready_order_until_it_is_edited_or_deleted(house: House, kind: Kind) -> None:
     made = part("made", of=service(), annotations={"a": "b"})
     house.handler(kind).on_event("ADDED", made)
     assert not irrelevant_when_ready(house, kind, "MODIFIED", said(kind, made, "False"))
@@ -255,7 +255,7 @@ def test_that_all_is_well_is_nothing_new_until_somebody_writes(house: House, kin
 
 @pytest.mark.parametrize("kind", KORC, ids=lambda kind: kind.kind)
 @pytest.mark.parametrize("field", ["id", "roleID", "userID", "projectID", "serviceID"])
-def test_what_was_made_anew_in_keystone_is_never_nothing(house: House, kind: Kind, field: str) -> None:
+def test_new_keystone_id_of_a_child_is_always_relevant(house: House, kind: Kind, field: str) -> None:
     """The child is healthy, but its dependents are stale and produce no event."""
 
     def known(id_: str) -> Object:
@@ -275,9 +275,7 @@ def test_what_was_made_anew_in_keystone_is_never_nothing(house: House, kind: Kin
 
 @pytest.mark.row("S13", "S21")
 @pytest.mark.parametrize("kind", [*KORC, PUSH_SECRET, SECRET], ids=lambda kind: kind.kind)
-def test_a_child_that_comes_back_undeclared_signals_at_once_and_one_that_is_declared_does_not(
-    house: House, kind: Kind
-) -> None:
+def test_restored_child_signals_at_once_only_if_it_is_undeclared(house: House, kind: Kind) -> None:
     """A restored child has no status at first and soon becomes healthy. It must still be removed."""
     handler, start = house.handler(kind), prefix(service())
     declared = order("images")
@@ -314,7 +312,7 @@ def test_a_child_that_comes_back_undeclared_signals_at_once_and_one_that_is_decl
 
 
 @pytest.mark.parametrize("kind", [KORC_ROLE, KORC_PROJECT, KORC_DOMAIN], ids=lambda kind: kind.kind)
-def test_an_import_that_goes_is_missed_and_a_probe_is_not(house: House, kind: Kind) -> None:
+def test_deleted_import_is_relevant_but_a_deleted_probe_is_not(house: House, kind: Kind) -> None:
     for name, expected in (("images-1-registration-role-x", False), ("images-1-registration-project-probe", True)):
         found = says({**part(name, of=service()), "spec": {"managementPolicy": "unmanaged"}}, "Available", "True")
         house.handler(kind).on_event("ADDED", found)
@@ -327,7 +325,7 @@ def test_an_import_that_goes_is_missed_and_a_probe_is_not(house: House, kind: Ki
 
 
 @pytest.mark.row("S21")
-def test_a_nudge_is_heard_of_and_what_k_orc_says_of_a_rotated_user_is_nothing(house: House) -> None:
+def test_rotation_request_on_a_user_is_relevant_but_its_completion_is_not(house: House) -> None:
     def user(mark: str, applied: str, generation: int = 1) -> Object:
         made = part("user", of=service(), annotations={GENERATION: mark}, generation=generation)
         return says(made, "Available", "True", resource={"appliedPasswordRef": f"password-v{applied}"})
@@ -342,7 +340,7 @@ def test_a_nudge_is_heard_of_and_what_k_orc_says_of_a_rotated_user_is_nothing(ho
 
 
 @pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
-def test_marks_on_a_delivery_object_are_writes(house: House, kind: Kind) -> None:
+def test_annotation_change_on_a_delivery_object_is_relevant(house: House, kind: Kind) -> None:
     made = says(part("made", of=service(), annotations={"a": "b"}), "Ready", "True", syncedResourceVersion="1-a")
     house.handler(kind).on_event("ADDED", made)
     house.changed()
@@ -353,7 +351,7 @@ def test_marks_on_a_delivery_object_are_writes(house: House, kind: Kind) -> None
 
 
 @pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
-def test_an_interval_in_other_words_is_no_write(house: House, kind: Kind) -> None:
+def test_respelled_refresh_interval_does_not_count_as_an_edit(house: House, kind: Kind) -> None:
     """External Secrets writes a PushSecret back whole when it puts its finalizer on."""
     made = part("made", of=service())
     house.handler(kind).on_event("ADDED", {**made, "spec": {"refreshInterval": "1h", "data": [1]}})
@@ -369,7 +367,7 @@ def test_an_interval_in_other_words_is_no_write(house: House, kind: Kind) -> Non
 
 
 @pytest.mark.row("S21", "A20")
-def test_a_secret_that_is_written_or_deleted_is_never_nothing(house: House) -> None:
+def test_edit_or_deletion_of_a_secret_is_always_relevant(house: House) -> None:
     password, source = secret("password-v1", of=service(), namespace="openstack"), secret("source", of=service())
     for made in (password, source):
         house.handler(SECRET).on_event("ADDED", made)
@@ -391,7 +389,7 @@ def test_a_secret_that_is_written_or_deleted_is_never_nothing(house: House) -> N
     "spec", [{"refreshInterval": "0" * 5000 + "1h"}, {"refreshInterval": "1" * 5000}, {"refreshInterval": {"a": [1]}}]
 )
 @pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
-def test_one_object_that_is_odd_takes_no_others_event_along(house: House, kind: Kind, spec: Object) -> None:
+def test_malformed_object_does_not_hide_events_of_other_objects(house: House, kind: Kind, spec: Object) -> None:
     """A duration may have any number of leading zeros."""
     odd = {**part("odd", of=service("nobody"), namespace="team-a"), "spec": spec}
     mine = part("mine", of=service(), namespace="team-a")

@@ -85,7 +85,7 @@ class Replica:
 
 
 @clock.virtual
-async def test_exactly_one_of_two_leads_and_keeps_leading() -> None:
+async def test_exactly_one_of_two_replicas_leads_and_keeps_leading() -> None:
     leases = Leases()
     one, two = Replica(leases, "one"), Replica(leases, "two")
     await until(lambda: one.leading or two.leading)
@@ -98,7 +98,7 @@ async def test_exactly_one_of_two_leads_and_keeps_leading() -> None:
 
 
 @clock.virtual
-async def test_the_other_takes_over_after_a_death_no_sooner_than_the_lease_says() -> None:
+async def test_standby_takes_over_from_a_dead_leader_only_after_the_lease_expires() -> None:
     leases = Leases()
     one = Replica(leases, "one")
     await until(lambda: one.leading)
@@ -114,7 +114,7 @@ async def test_the_other_takes_over_after_a_death_no_sooner_than_the_lease_says(
 
 
 @clock.virtual
-async def test_the_other_takes_over_at_once_after_a_release() -> None:
+async def test_standby_takes_over_at_once_after_a_release() -> None:
     leases = Leases()
     one = Replica(leases, "one")
     await until(lambda: one.leading)
@@ -126,7 +126,7 @@ async def test_the_other_takes_over_at_once_after_a_release() -> None:
 
 
 @clock.virtual
-async def test_one_that_cannot_renew_stops_leading_before_the_other_may_begin() -> None:
+async def test_leader_that_cannot_renew_stops_before_the_standby_takes_over() -> None:
     leases = Leases()
     one = Replica(leases, "one")
     await until(lambda: one.leading)
@@ -146,7 +146,7 @@ async def test_one_that_cannot_renew_stops_leading_before_the_other_may_begin() 
 
 
 @clock.virtual
-async def test_a_short_outage_costs_nobody_the_lead() -> None:
+async def test_leader_keeps_the_lease_through_a_short_outage() -> None:
     leases = Leases()
     one = Replica(leases, "one")
     await until(lambda: one.leading)
@@ -160,7 +160,7 @@ async def test_a_short_outage_costs_nobody_the_lead() -> None:
 
 
 @clock.virtual
-async def test_work_that_fails_is_not_hidden() -> None:
+async def test_exception_in_the_leaders_work_is_propagated() -> None:
     leases = Leases()
     leader = Leader(leases.seen_by("one"), "c5c3-system", "one", duration=0.6, renew=0.1)
 
@@ -187,7 +187,7 @@ async def test_the_leader_reads_its_lease_only_after_a_foreign_write() -> None:
 
 
 @clock.virtual
-async def test_an_overloaded_server_causes_no_cold_start() -> None:
+async def test_leader_keeps_leading_while_the_api_server_answers_429() -> None:
     leases = Leases()
     one = Replica(leases, "one")
     await until(lambda: one.leading)

@@ -24,7 +24,7 @@ def lease(phase: LockoutPhase | None = None):
 
 
 @clock.virtual
-async def test_a_request_starts_the_run_and_its_phases_wake_the_namespaces_orders(rig):  # noqa: F811
+async def test_lockout_request_starts_its_run_and_its_phases_signal_the_namespaces_orders(rig):  # noqa: F811
     rig.server.objects = [ready(order()), ready(order("other", "team-b"))]
     rig.server.of("controlplanes").objects = [plane()]
     leases, signaller = rig.server.of("leases"), rig.signaller

@@ -52,7 +52,9 @@ def whole(generation: int) -> Object:
         ("spec.region", ["malformed"], f"{SERVED} frozen unlisted"),
     ],
 )
-def test_an_edit_and_its_reversal(path: str, value: object, signalled: str) -> None:
+def test_plane_edit_and_its_reversal_signal_exactly_the_affected_orders(
+    path: str, value: object, signalled: str
+) -> None:
     house, edited = House(), whole(2)
     house.handler(CONTROL_PLANE).listed([whole(1)])
     house.handler(KEYSTONE_PROJECT).listed([order("project"), order("frozen", "team-b"), order("other", plane="x")])
@@ -71,7 +73,7 @@ def test_an_edit_and_its_reversal(path: str, value: object, signalled: str) -> N
         assert {ref.name for ref in house.changed()} == set(signalled.split())
 
 
-def test_only_the_first_entry_of_a_namespace_counts() -> None:
+def test_only_the_first_assignment_of_a_namespace_affects_its_orders() -> None:
     def with_roles(generation: int, *entries: str) -> Object:
         found = plane(generation=generation)
         found["spec"]["namespaceAssignments"] = [{"namespace": "team-a", "allowedRoles": [each]} for each in entries]

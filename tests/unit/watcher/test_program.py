@@ -26,7 +26,9 @@ __all__ = ["program"]  # a fixture
         ("C5C3_KUBECONFIG", "/nowhere/config", "C5C3_KUBECONFIG '/nowhere/config' cannot be used"),
     ],
 )
-def test_a_wrong_setting_is_one_sentence(monkeypatch: pytest.MonkeyPatch, name: str, value: str, sentence: str) -> None:
+def test_wrong_setting_gives_a_one_line_error(
+    monkeypatch: pytest.MonkeyPatch, name: str, value: str, sentence: str
+) -> None:
     monkeypatch.setenv(name, value)
     with pytest.raises(BadSettings) as error:
         load(WatcherSettings)
@@ -34,7 +36,7 @@ def test_a_wrong_setting_is_one_sentence(monkeypatch: pytest.MonkeyPatch, name: 
     assert "\n" not in str(error.value)
 
 
-async def test_what_cannot_work_ends_it_at_once_with_one_sentence(
+async def test_unusable_configuration_exits_at_once_without_a_traceback(
     program: Callable[..., Program], tmp_path: Path
 ) -> None:
     (tmp_path / "broken").write_text("{")
@@ -52,7 +54,7 @@ async def test_what_cannot_work_ends_it_at_once_with_one_sentence(
         assert not any("Traceback" in line for line in one.said())
 
 
-async def test_what_is_down_is_waited_for_and_a_sigterm_ends_the_waiting(
+async def test_watcher_waits_for_an_unreachable_cluster_and_stops_on_sigterm(
     program: Callable[..., Program], tmp_path: Path
 ) -> None:
     config = {

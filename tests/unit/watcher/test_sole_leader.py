@@ -44,7 +44,7 @@ async def end(task: asyncio.Task) -> None:
 
 @pytest.mark.parametrize("status", [0, 429])
 @clock.virtual
-async def test_a_run_that_cannot_renew_stops_before_the_next_one_starts(status: int) -> None:
+async def test_run_command_that_cannot_renew_its_lease_stops_before_the_next_one_starts(status: int) -> None:
     leases = Leases()
     first = run(leases, "first")
     await acquire(first)
@@ -62,7 +62,7 @@ async def test_a_run_that_cannot_renew_stops_before_the_next_one_starts(status: 
 
 
 @clock.virtual
-async def test_a_deleted_lease_stays_with_its_holder() -> None:
+async def test_deleted_lease_is_not_taken_from_its_running_holder() -> None:
     leases = Leases()
     first = run(leases, "first")
     await acquire(first)
@@ -79,7 +79,7 @@ async def test_a_deleted_lease_stays_with_its_holder() -> None:
 
 @pytest.mark.parametrize("holder", ["other", ""])
 @clock.virtual
-async def test_a_run_stops_once_its_lease_has_had_another_holder(holder: str) -> None:
+async def test_run_command_stops_once_its_lease_has_had_another_holder(holder: str) -> None:
     leases = Leases()
     first = run(leases, "first")
     await acquire(first)
@@ -89,7 +89,7 @@ async def test_a_run_stops_once_its_lease_has_had_another_holder(holder: str) ->
 
 @pytest.mark.parametrize("state", ["renewed", "expired", "released"])
 @clock.virtual
-async def test_the_lease_of_an_external_temporal_is_taken_only_over_and_never_while_renewed(state: str) -> None:
+async def test_lease_of_an_external_temporal_needs_take_over_and_is_never_taken_while_renewed(state: str) -> None:
     leases = Leases()
     leader, leading = watcher(leases)
     await asyncio.sleep(1)
@@ -112,7 +112,7 @@ async def test_the_lease_of_an_external_temporal_is_taken_only_over_and_never_wh
 
 @pytest.mark.parametrize("after_a_run", [False, True])
 @clock.virtual
-async def test_the_lease_of_an_earlier_release_belongs_to_an_external_temporal(after_a_run: bool) -> None:
+async def test_lease_of_an_earlier_release_counts_as_that_of_an_external_temporal(after_a_run: bool) -> None:
     leases = Leases()
     metadata = {"name": NAME, "namespace": SYSTEM}
     if after_a_run:
@@ -124,7 +124,7 @@ async def test_the_lease_of_an_earlier_release_belongs_to_an_external_temporal(a
 
 
 @clock.virtual
-async def test_an_external_watcher_waits_for_a_run_and_then_keeps_it_out() -> None:
+async def test_separate_watcher_waits_for_the_run_commands_lease_and_then_excludes_it() -> None:
     leases = Leases()
     first = run(leases, "first")
     await acquire(first)
@@ -143,7 +143,7 @@ async def test_an_external_watcher_waits_for_a_run_and_then_keeps_it_out() -> No
 
 
 @clock.virtual
-async def test_a_missing_right_ends_the_wait() -> None:
+async def test_missing_lease_permission_fails_the_start_instead_of_waiting() -> None:
     leases = Leases()
     leases.status = 403
     leases.down.add("run")

@@ -58,7 +58,7 @@ def counted(statistics: OrderStatistics) -> dict[tuple[bool, str], int]:
     return {(ready, reason): n for (kind, ready, reason), n in statistics.counts().items() if kind == KIND and n}
 
 
-def test_orders_are_counted_by_how_they_stand_and_the_count_goes_back_down() -> None:
+def test_order_counts_follow_each_change_of_state() -> None:
     statistics, one = OrderStatistics(REGISTRY), ref("one")
     statistics.put(one, order("one", creationTimestamp=ago(100)))
     statistics.put(ref("two"), reads(order("two"), "True", "ProjectProvisioned"))
@@ -75,7 +75,7 @@ def test_orders_are_counted_by_how_they_stand_and_the_count_goes_back_down() -> 
     assert statistics.counts()["MariaDBDatabase", True, "AllReady"] == 0, "a kind without orders is counted"
 
 
-def test_the_age_is_that_of_the_oldest_by_reason_and_ends_with_it() -> None:
+def test_age_metric_is_that_of_the_oldest_unready_order_per_reason() -> None:
     statistics = OrderStatistics(REGISTRY)
     statistics.put(ref("new"), order("new", creationTimestamp=ago(50)))
     statistics.put(ref("one"), reads(order("one"), "False", "WaitingForProject", since=300))
@@ -87,7 +87,7 @@ def test_the_age_is_that_of_the_oldest_by_reason_and_ends_with_it() -> None:
     assert statistics.oldest_unready()[KIND, "WaitingForProject"] == pytest.approx(300)
 
 
-def test_a_deletion_has_an_age_of_its_own_and_one_that_is_held_says_so() -> None:
+def test_deletions_have_their_own_age_metric_with_the_reason_of_a_hold() -> None:
     statistics = OrderStatistics(REGISTRY)
     statistics.put(ref("one"), deleted(reads(order("one"), "False", "WaitingForProject", since=9000), 60))
     statistics.put(ref("two"), deleted(reads(order("two"), "False", "ReferencedByRoleAssignments"), 200))
@@ -96,7 +96,7 @@ def test_a_deletion_has_an_age_of_its_own_and_one_that_is_held_says_so() -> None
     assert statistics.oldest_deletion() == pytest.approx(expected)
 
 
-def test_a_rotation_counts_from_its_date_or_from_the_raised_generation_until_it_has_happened(clock) -> None:
+def test_rotation_age_runs_from_its_due_date_or_raised_generation_until_it_is_done(clock) -> None:
     statistics = OrderStatistics(REGISTRY)
     user, app = (
         OrderRef(kind=kind, cluster="", namespace="a", name="one")
@@ -118,7 +118,7 @@ def test_a_rotation_counts_from_its_date_or_from_the_raised_generation_until_it_
     assert statistics.oldest_rotation() == {}
 
 
-def test_an_edited_order_counts_as_not_observed_since_it_was_heard_of(clock) -> None:
+def test_edited_order_counts_as_not_observed_from_when_the_edit_was_seen(clock) -> None:
     statistics, edited = OrderStatistics(REGISTRY), reads(order(generation=2), "True", "ProjectProvisioned", since=9000)
     statistics.put(ref(), reads(order(), "True", "ProjectProvisioned", since=9000))
     statistics.put(ref(), edited)
@@ -127,7 +127,7 @@ def test_an_edited_order_counts_as_not_observed_since_it_was_heard_of(clock) -> 
     assert statistics.oldest_unready() == pytest.approx({(KIND, NOT_OBSERVED): 40})
 
 
-def test_whatever_stands_in_a_status_makes_no_label_of_its_own() -> None:
+def test_unknown_reasons_do_not_create_label_values() -> None:
     statistics = OrderStatistics(REGISTRY)
     for n in range(50):
         statistics.put(ref(f"o-{n}"), reads(order(f"o-{n}"), "False", f"MadeUp{n}"))
@@ -173,7 +173,7 @@ class Took:
         return now[0] - self._before[0], now[1] - self._before[1]
 
 
-def test_a_new_orders_first_ready_is_timed_once(told, clock) -> None:
+def test_time_to_first_ready_is_measured_once_per_order(told, clock) -> None:
     statistics, took = OrderStatistics(REGISTRY), Took(told)
     statistics.put(ref(), order(creationTimestamp=ago(0)))
     statistics.put(ref(), reads(order(), "False", "WaitingForProject"))
@@ -185,7 +185,7 @@ def test_a_new_orders_first_ready_is_timed_once(told, clock) -> None:
     assert took()[0] == 1
 
 
-def test_one_that_was_created_while_nobody_listened_is_timed_from_its_creation(told: Told) -> None:
+def test_order_created_before_the_watcher_saw_it_is_timed_from_its_creation(told: Told) -> None:
     statistics, took = OrderStatistics(REGISTRY), Took(told)
     statistics.put(ref(), order(creationTimestamp=ago(90)))
     statistics.put(ref(), reads(order(), "True", "ProjectProvisioned"))
@@ -193,7 +193,7 @@ def test_one_that_was_created_while_nobody_listened_is_timed_from_its_creation(t
 
 
 @pytest.mark.parametrize("known", [("False", "WaitingForProject"), ("True", "ProjectProvisioned")])
-def test_one_of_which_it_is_not_known_whether_it_was_ready_is_not_timed(told: Told, known: tuple[str, str]) -> None:
+def test_order_that_may_have_been_ready_before_is_not_timed(told: Told, known: tuple[str, str]) -> None:
     statistics, took = OrderStatistics(REGISTRY), Took(told)
     statistics.put(ref(), reads(order(creationTimestamp=ago(90)), *known))
     statistics.put(ref(), reads(order(), "True", "ProjectProvisioned"))
@@ -207,7 +207,7 @@ def everything(_: OrderRef) -> bool:
     return True
 
 
-def test_children_whose_order_is_gone_are_counted_until_they_are() -> None:
+def test_orphaned_children_are_counted_until_they_are_deleted_or_their_order_exists() -> None:
     house = House()
     orders, children = house.handler(KEYSTONE_PROJECT), house.handler(KORC_PROJECT)
     orders.listed([order()])

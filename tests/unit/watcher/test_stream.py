@@ -92,7 +92,7 @@ async def test_lists_then_watches_from_the_lists_version_with_bookmarks(rig: Rig
 
 @pytest.mark.row("T12")
 @clock.virtual
-async def test_410_in_the_stream_lists_again(rig: Rig) -> None:
+async def test_expired_version_event_causes_a_relist(rig: Rig) -> None:
     rig.server.watches.append(saying(("ERROR", gone()), then=ended))
     rig.stream()
     await until(lambda: rig.server.listed == 1)
@@ -104,7 +104,7 @@ async def test_410_in_the_stream_lists_again(rig: Rig) -> None:
 
 @pytest.mark.row("T12")
 @clock.virtual
-async def test_410_on_the_request_lists_again(rig: Rig) -> None:
+async def test_expired_version_response_to_the_watch_request_causes_a_relist(rig: Rig) -> None:
     rig.server.watches.append(refusal(410, "Expired", "too old resource version"))
     rig.stream()
     await until(lambda: rig.server.listed == 2)
@@ -114,7 +114,7 @@ async def test_410_on_the_request_lists_again(rig: Rig) -> None:
 
 @pytest.mark.row("T12")
 @clock.virtual
-async def test_410_for_ever_is_asked_with_growing_pauses(rig: Rig) -> None:
+async def test_repeated_410_is_retried_with_growing_pauses(rig: Rig) -> None:
     rig.server.usual = saying(("ERROR", gone()), then=ended)
     rig.stream(Pace())
     await asyncio.sleep(4)
@@ -134,7 +134,7 @@ async def test_a_watch_that_ends_at_once_is_begun_again_with_growing_pauses(rig:
 
 @pytest.mark.row("T12")
 @clock.virtual
-async def test_a_server_that_is_down_is_asked_with_growing_pauses_and_heard_again(rig: Rig) -> None:
+async def test_unavailable_server_is_retried_with_growing_pauses_until_it_recovers(rig: Rig) -> None:
     rig.server.always = lambda: web.Response(status=503, text="upstream connect error")
     stream = rig.stream(Pace())
     await asyncio.sleep(3)
@@ -148,7 +148,7 @@ async def test_a_server_that_is_down_is_asked_with_growing_pauses_and_heard_agai
 
 @pytest.mark.row("T12")
 @clock.virtual
-async def test_a_silent_stream_is_given_up_and_what_happened_meanwhile_is_heard(rig: Rig) -> None:
+async def test_silent_watch_is_replaced_and_missed_changes_are_listed(rig: Rig) -> None:
     rig.server.watches.append(silent)
     stream = rig.stream()
     await until(lambda: rig.server.versions)
@@ -163,7 +163,7 @@ async def test_a_silent_stream_is_given_up_and_what_happened_meanwhile_is_heard(
 
 @pytest.mark.row("T12")
 @clock.virtual
-async def test_a_server_that_is_never_heard_on_any_watch_is_still_read(rig: Rig) -> None:
+async def test_stream_keeps_relisting_if_every_watch_is_silent(rig: Rig) -> None:
     rig.server.usual = silent
     stream = rig.stream()
     await until(lambda: rig.server.listed == 4)
@@ -173,7 +173,7 @@ async def test_a_server_that_is_never_heard_on_any_watch_is_still_read(rig: Rig)
 
 @pytest.mark.row("T12")
 @clock.virtual
-async def test_a_half_open_connection_grows_stale_and_is_left_behind() -> None:
+async def test_half_open_connection_is_abandoned() -> None:
     """A peer that takes requests and never answers, as after a change of the control plane's machine."""
     asked = 0
 
@@ -202,7 +202,7 @@ async def test_a_half_open_connection_grows_stale_and_is_left_behind() -> None:
 
 @pytest.mark.row("T12")
 @clock.virtual
-async def test_an_event_of_five_mebibytes_is_heard(rig: Rig) -> None:
+async def test_event_of_five_mebibytes_is_received(rig: Rig) -> None:
     huge = order("huge", resourceVersion="101", annotations={"a": "x" * (5 << 20)})
     rig.server.watches.append(saying(("ADDED", huge), ("ADDED", order("small", resourceVersion="102")), then=ended))
     rig.stream()
@@ -212,7 +212,7 @@ async def test_an_event_of_five_mebibytes_is_heard(rig: Rig) -> None:
 
 
 @clock.virtual
-async def test_an_object_as_deep_as_an_api_server_takes_one_is_heard(rig: Rig) -> None:
+async def test_deeply_nested_object_is_received(rig: Rig) -> None:
     """Any user can write such an object if a definition preserves unknown fields."""
     nested: Object = {}
     for _ in range(9_900):
@@ -225,7 +225,7 @@ async def test_an_object_as_deep_as_an_api_server_takes_one_is_heard(rig: Rig) -
 
 
 @clock.virtual
-async def test_whatever_its_listener_fails_with_ends_no_stream(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_listener_exception_does_not_end_the_stream(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     failures = [RecursionError("too deep"), OverflowError("too long")]
     listed = rig.ledger.listed
 
@@ -240,7 +240,7 @@ async def test_whatever_its_listener_fails_with_ends_no_stream(rig: Rig, monkeyp
 
 
 @clock.virtual
-async def test_a_connection_cut_in_the_middle_of_an_event_hears_it_again(rig: Rig) -> None:
+async def test_event_cut_off_by_a_broken_connection_is_received_again(rig: Rig) -> None:
     async def cut(watching: object) -> None:
         await watching.response.write(b'{"type": "ADDED", "object": {"meta')  # type: ignore[attr-defined]
         watching.response._req.transport.abort()  # type: ignore[attr-defined]
@@ -253,7 +253,7 @@ async def test_a_connection_cut_in_the_middle_of_an_event_hears_it_again(rig: Ri
 
 
 @clock.virtual
-async def test_forbidden_says_which_right_is_missing_once(rig: Rig, caplog: pytest.LogCaptureFixture) -> None:
+async def test_forbidden_list_logs_the_missing_right_once(rig: Rig, caplog: pytest.LogCaptureFixture) -> None:
     rig.server.always = lambda: refusal(403, "Forbidden", 'keystoneprojects.c5c3.io is forbidden: User "x" cannot list')
     with caplog.at_level(logging.WARNING):
         stream = rig.stream()
@@ -265,7 +265,7 @@ async def test_forbidden_says_which_right_is_missing_once(rig: Rig, caplog: pyte
 
 
 @clock.virtual
-async def test_a_kind_that_is_not_served_is_asked_for_again_and_does_not_count(rig: Rig) -> None:
+async def test_unserved_kind_is_retried_and_does_not_affect_readiness_until_first_served(rig: Rig) -> None:
     rig.server.always = lambda: web.Response(status=404, text="404 page not found\n", content_type="text/plain")
     stream = rig.stream()
     assert stream.affects_readiness, "not known yet"
@@ -283,7 +283,7 @@ async def test_a_kind_that_is_not_served_is_asked_for_again_and_does_not_count(r
 
 
 @clock.virtual
-async def test_a_target_cluster_never_counts(rig: Rig) -> None:
+async def test_target_cluster_stream_never_affects_readiness(rig: Rig) -> None:
     rig.target = client(rig.server.url, "edge-1")
     stream = rig.stream(cluster=rig.target)
     await until(lambda: stream.served)
@@ -302,7 +302,7 @@ async def test_a_list_without_a_version_is_an_error_and_no_watch_follows(rig: Ri
 
 @pytest.mark.parametrize("metadata", [{}, {"resourceVersion": ""}, {"resourceVersion": None}])
 @clock.virtual
-async def test_an_event_without_a_version_leaves_the_last_one(rig: Rig, metadata: Object) -> None:
+async def test_event_without_a_version_keeps_the_last_resource_version(rig: Rig, metadata: Object) -> None:
     rig.server.watches.append(saying(("BOOKMARK", {"metadata": metadata}), then=ended))
     rig.stream()
     await until(lambda: len(rig.server.versions) == 2)
@@ -310,7 +310,7 @@ async def test_an_event_without_a_version_leaves_the_last_one(rig: Rig, metadata
 
 
 @clock.virtual
-async def test_an_answer_that_is_not_json_ends_nothing(rig: Rig) -> None:
+async def test_non_json_response_does_not_end_the_stream(rig: Rig) -> None:
     rig.server.lists += [web.Response(text="<html>captive portal</html>"), web.json_response({"items": []})]
 
     async def page(watching: object) -> None:

@@ -40,7 +40,7 @@ async def tower(request: pytest.FixtureRequest) -> AsyncIterator[Tower]:
 
 @pytest.mark.row("T13")
 @clock.virtual
-async def test_the_first_event_signals_at_once_and_a_storm_folds(tower: Tower) -> None:
+async def test_first_event_signals_at_once_and_a_storm_is_coalesced(tower: Tower) -> None:
     began = time.monotonic()
     tower.queue.enqueue([ref()])
     await until(lambda: tower.signaller.signals)
@@ -57,7 +57,7 @@ async def test_the_first_event_signals_at_once_and_a_storm_folds(tower: Tower) -
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.4)], indirect=True)
 @clock.virtual
-async def test_an_event_of_a_child_folds_for_longer_and_other_event_does_not_wait_for_it(tower: Tower) -> None:
+async def test_child_events_are_coalesced_longer_and_do_not_delay_other_events(tower: Tower) -> None:
     began = time.monotonic()
     tower.queue.enqueue([ref()], of_child=True)
     await until(lambda: len(tower.signaller.signals) == 1)
@@ -91,7 +91,7 @@ async def test_irrelevant_events_are_forgotten_if_the_order_is_ready_by_then(tow
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
 @clock.virtual
-async def test_what_is_well_by_then_is_nothing_to_an_order_that_is_ready(tower: Tower) -> None:
+async def test_pending_child_event_is_dropped_if_the_child_recovers_and_the_order_is_ready(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow")])
     await until(lambda: len(tower.signaller.signals) == 2)
     for name in ("reporting", "slow"):
@@ -104,7 +104,7 @@ async def test_what_is_well_by_then_is_nothing_to_an_order_that_is_ready(tower: 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.05, hold=2.0)], indirect=True)
 @clock.virtual
-async def test_events_of_children_wait_until_something_was_said_of_their_order(tower: Tower) -> None:
+async def test_child_events_wait_until_their_order_has_a_current_status(tower: Tower) -> None:
     """The running reconciliation already watches the children. A signal would force a second one."""
     plane, began = ("openstack", "cp"), time.monotonic()
     names = ("reporting", "waits", "silent", "edited")
@@ -127,7 +127,7 @@ async def test_events_of_children_wait_until_something_was_said_of_their_order(t
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=0.1)], indirect=True)
 @clock.virtual
-async def test_an_event_while_a_minor_signal_is_refused_is_not_forgotten_with_it(tower: Tower) -> None:
+async def test_event_is_kept_if_it_arrives_while_an_irrelevant_signal_is_refused(tower: Tower) -> None:
     tower.signaller.refusing, tower.signaller.slow = DOWN, 0.2
     tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True)
     await until(lambda: tower.signaller.tries == 1)
@@ -157,7 +157,7 @@ async def test_a_signal_that_temporal_refused_is_kept_and_tried_again(tower: Tow
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=60, longest_pause=60)], indirect=True)
 @clock.virtual
-async def test_when_temporal_is_back_nobody_waits_out_a_pause(tower: Tower) -> None:
+async def test_all_pending_signals_are_retried_at_once_when_temporal_is_back(tower: Tower) -> None:
     tower.signaller.refusing = DOWN
     tower.queue.enqueue([ref(f"o{n}") for n in range(20)])
     await until(lambda: tower.signaller.tries == 20)
@@ -168,7 +168,7 @@ async def test_when_temporal_is_back_nobody_waits_out_a_pause(tower: Tower) -> N
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.2, longest_pause=0.2)], indirect=True)
 @clock.virtual
-async def test_one_order_that_temporal_refuses_does_not_hurry_or_hold_the_others(tower: Tower) -> None:
+async def test_order_that_temporal_refuses_is_retried_with_backoff_and_delays_no_other(tower: Tower) -> None:
     tower.signaller.poison = ref("poison")
     for n in range(30):
         tower.queue.enqueue([ref("poison"), ref(f"o{n}")])
@@ -181,7 +181,7 @@ async def test_one_order_that_temporal_refuses_does_not_hurry_or_hold_the_others
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=10)], indirect=True)
 @pytest.mark.parametrize("affects_all", [True, False])
 @clock.virtual
-async def test_an_order_that_is_refused_alone_keeps_its_growing_pause_and_says_nothing_of_temporal(
+async def test_single_refused_order_keeps_backing_off_and_does_not_count_as_an_outage(
     tower: Tower, affects_all: bool
 ) -> None:
     """Temporal's database fails for one workflow id as if Temporal were down. Other signals are still accepted."""
@@ -200,7 +200,7 @@ async def test_an_order_that_is_refused_alone_keeps_its_growing_pause_and_says_n
 @pytest.mark.parametrize("tower", [Rates(per_second=40, concurrency=4)], indirect=True)
 @pytest.mark.row("T13")
 @clock.virtual
-async def test_all_signals_together_keep_to_the_rate_and_the_concurrency(tower: Tower) -> None:
+async def test_signals_respect_the_rate_and_concurrency_limits(tower: Tower) -> None:
     tower.signaller.slow = 0.02
     began = time.monotonic()
     tower.queue.enqueue([ref(f"o{n}") for n in range(100)])
@@ -212,7 +212,7 @@ async def test_all_signals_together_keep_to_the_rate_and_the_concurrency(tower: 
 
 
 @clock.virtual
-async def test_an_event_while_a_signal_is_on_its_way_makes_another(tower: Tower) -> None:
+async def test_event_during_a_signal_in_flight_causes_another_signal(tower: Tower) -> None:
     tower.signaller.slow = 0.3
     tower.queue.enqueue([ref()])
     await until(lambda: tower.signaller.tries == 1)
@@ -222,7 +222,7 @@ async def test_an_event_while_a_signal_is_on_its_way_makes_another(tower: Tower)
 
 
 @clock.virtual
-async def test_only_an_order_that_exists_is_started(tower: Tower) -> None:
+async def test_run_is_started_only_for_an_order_that_exists(tower: Tower) -> None:
     tower.index.put(ref(), ("openstack", "cp"))
     tower.queue.enqueue([ref(), ref("gone")])
     await until(lambda: len(tower.signaller.signals) == 2)
@@ -232,7 +232,7 @@ async def test_only_an_order_that_exists_is_started(tower: Tower) -> None:
 
 @pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
 @clock.virtual
-async def test_a_cold_start_signals_the_unconverged_first_and_the_rest_gently(tower: Tower) -> None:
+async def test_cold_start_signals_unconverged_orders_first_and_throttles_the_rest(tower: Tower) -> None:
     began = time.monotonic()
     tower.queue.add_to_backlog([ref(f"bad{n}") for n in range(15)], [ref(f"good{n}") for n in range(10)])
     await asyncio.sleep(0.02)
@@ -247,7 +247,7 @@ async def test_a_cold_start_signals_the_unconverged_first_and_the_rest_gently(to
 
 @pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
 @clock.virtual
-async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgotten_meanwhile(tower: Tower) -> None:
+async def test_cold_start_signal_is_not_cancelled_by_irrelevant_events(tower: Tower) -> None:
     """The irrelevant event's object may be healthy, but changes made while no watcher ran are unknown."""
     orders = [ref(f"o{n}") for n in range(4)]
     for each in orders:
@@ -261,7 +261,7 @@ async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgo
 
 @pytest.mark.parametrize("tower", [Rates(cold=5)], indirect=True)
 @clock.virtual
-async def test_an_event_of_an_order_of_the_backlog_signals_it_once(tower: Tower) -> None:
+async def test_event_for_an_order_in_the_backlog_causes_only_one_signal(tower: Tower) -> None:
     tower.queue.add_to_backlog([], [ref(f"o{n}") for n in range(3)])
     tower.queue.enqueue([ref("o2")])
     await until(lambda: not tower.queue.backlog and not tower.queue.pending)
@@ -273,7 +273,9 @@ async def test_an_event_of_an_order_of_the_backlog_signals_it_once(tower: Tower)
     ("plane", "namespace", "cluster"), [("cp-ext", "team-a", ""), ("cp", "team-b", ""), ("cp", "team-a", "edge-1")]
 )
 @clock.virtual
-async def test_tenants_take_turns(tower: Tower, cold: bool, plane: str, namespace: str, cluster: str) -> None:
+async def test_signals_alternate_between_tenants(
+    tower: Tower, cold: bool, plane: str, namespace: str, cluster: str
+) -> None:
     many, other = (
         [ref(f"o{n}") for n in range(500)],
         ref("other").model_copy(update={"namespace": namespace, "cluster": cluster}),
@@ -311,7 +313,7 @@ async def test_deletions_and_due_rotations_go_first_only_among_their_tenants_ord
 
 @pytest.mark.parametrize("tower", [Rates(cold=40)], indirect=True)
 @clock.virtual
-async def test_a_cold_start_yields_to_busy_workers(tower: Tower) -> None:
+async def test_cold_start_pauses_while_workers_have_a_backlog(tower: Tower) -> None:
     tower.signaller.queued = 100
     tower.queue.add_to_backlog([], [ref(f"o{n}") for n in range(60)])
     await asyncio.sleep(2)

@@ -17,7 +17,7 @@ from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 
 
-def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:
+def test_worker_registers_every_activity_that_workflows_call_with_the_same_result_type() -> None:
     """Temporal finds a step by name only, so nothing else would detect a missing step or a wrong signature."""
     wanted: dict[str, type] = {
         each.name: each.result for each in vars(payloads).values() if isinstance(each, payloads.Activity)
@@ -32,7 +32,7 @@ def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:
     assert {str(each.name): each.ret_type for each in there} == wanted
 
 
-def test_both_workflow_types_of_a_kind_hear_the_same() -> None:
+def test_all_workflow_types_accept_the_same_signals_updates_and_queries() -> None:
     heard = []
     for kind in REGISTRY.workflows:
         definition = workflow._Definition.must_from_class(kind)

@@ -40,7 +40,7 @@ async def sealed(codec: Sealed) -> Payload:
     return one
 
 
-async def test_what_is_sealed_says_nothing_and_opens_again(keys: Path) -> None:
+async def test_encrypted_payload_hides_its_content_and_can_be_decrypted(keys: Path) -> None:
     codec = Sealed(keys)
     one, other = await sealed(codec), await sealed(codec)
     assert dict(one.metadata) == {"encoding": b"binary/encrypted", "encryption-key-id": b"key-1"}
@@ -50,13 +50,13 @@ async def test_what_is_sealed_says_nothing_and_opens_again(keys: Path) -> None:
     assert await codec.decode([one, PLAIN, other]) == [PLAIN, PLAIN, PLAIN]
 
 
-async def test_a_key_in_base64_is_the_key(keys: Path) -> None:
+async def test_key_file_may_be_base64_encoded(keys: Path) -> None:
     one = await sealed(Sealed(keys))
     put(keys, "key-1", base64.b64encode((keys / "key-1").read_bytes()) + b"\n")
     assert await Sealed(keys).decode([one]) == [PLAIN]
 
 
-async def test_keys_rotate_while_old_payloads_are_read(keys: Path) -> None:
+async def test_old_payloads_stay_readable_after_a_key_rotation(keys: Path) -> None:
     running = Sealed(keys)
     old = await sealed(running)
     put(keys, "key-2", os.urandom(32))
@@ -68,14 +68,14 @@ async def test_keys_rotate_while_old_payloads_are_read(keys: Path) -> None:
     assert (await sealed(running)).metadata["encryption-key-id"] == b"key-1"
 
 
-async def test_switched_off_reads_what_is_sealed_and_seals_nothing(keys: Path) -> None:
+async def test_disabled_encryption_still_decrypts_but_writes_plaintext(keys: Path) -> None:
     old = await sealed(Sealed(keys))
     off = Sealed(keys, NONE)
     assert await off.encode([PLAIN]) == [PLAIN]
     assert await off.decode([old, PLAIN]) == [PLAIN, PLAIN]
 
 
-async def test_a_key_that_is_gone_or_another(keys: Path) -> None:
+async def test_missing_or_replaced_key_raises_an_error_that_names_the_file(keys: Path) -> None:
     old = await sealed(Sealed(keys))
     put(keys, "key-1", os.urandom(32))
     with pytest.raises(CannotOpen, match=f"not encrypted with what is in {keys}/key-1 now: put the former key back"):
@@ -86,7 +86,7 @@ async def test_a_key_that_is_gone_or_another(keys: Path) -> None:
         await Sealed(keys).decode([old])
 
 
-async def test_a_payload_cannot_be_passed_off_as_another_keys(keys: Path) -> None:
+async def test_payload_with_a_swapped_key_id_cannot_be_decrypted(keys: Path) -> None:
     put(keys, "key-2", (keys / "key-1").read_bytes())
     one = await sealed(Sealed(keys, "key-1"))
     one.metadata["encryption-key-id"] = b"key-2"
@@ -94,7 +94,7 @@ async def test_a_payload_cannot_be_passed_off_as_another_keys(keys: Path) -> Non
         await Sealed(keys, "key-1").decode([one])
 
 
-async def test_failures_are_sealed_with_their_words(keys: Path) -> None:
+async def test_failure_messages_and_details_are_encrypted(keys: Path) -> None:
     failure = Failure()
     converter = converter_of(keys)
     await converter.encode_failure(ApplicationError("no project reporting", {"id": "d0"}, type="Refused"), failure)
@@ -124,7 +124,7 @@ def refusal() -> str:
     return str(error.value)
 
 
-def test_keys_that_cannot_be_used_are_told_at_start(environment: pytest.MonkeyPatch, keys: Path) -> None:
+def test_unusable_keys_are_reported_at_startup(environment: pytest.MonkeyPatch, keys: Path) -> None:
     load(ConnectionSettings)
     environment.setenv("C5C3_PAYLOAD_KEY", "key-7")
     assert refusal() == (
@@ -144,7 +144,7 @@ def test_keys_that_cannot_be_used_are_told_at_start(environment: pytest.MonkeyPa
     assert refusal().startswith(f"{keys} has no key: put one into it, as by `openssl rand -base64 32 > {keys}/key-1`")
 
 
-def test_a_folder_that_is_not_there_and_a_key_without_a_folder(environment: pytest.MonkeyPatch, keys: Path) -> None:
+def test_missing_key_folder_and_a_key_without_a_folder_are_refused(environment: pytest.MonkeyPatch, keys: Path) -> None:
     environment.setenv("C5C3_PAYLOAD_KEYS_DIR", "/nowhere/keys")
     assert refusal().startswith("C5C3_PAYLOAD_KEYS_DIR '/nowhere/keys' cannot be used (path does not point to a direc")
     environment.delenv("C5C3_PAYLOAD_KEYS_DIR")

@@ -28,7 +28,7 @@ def _clean(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name)
 
 
-def test_nothing_set_is_fine() -> None:
+def test_defaults_apply_without_any_variable() -> None:
     settings = load(WorkerSettings)
     assert (settings.temporal_address, settings.temporal_namespace, settings.task_queue) == (
         "localhost:7233", "default", "c5c3-orders",
@@ -67,7 +67,9 @@ WRONG = [
 
 
 @pytest.mark.parametrize(("environment", "sentence"), WRONG)
-def test_wrong_settings(environment: dict[str, str], sentence: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wrong_setting_gives_a_one_line_error(
+    environment: dict[str, str], sentence: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name, value in environment.items():
         monkeypatch.setenv(name, value)
     with pytest.raises(BadSettings) as error:
@@ -76,7 +78,7 @@ def test_wrong_settings(environment: dict[str, str], sentence: str, monkeypatch:
     assert "\n" not in str(error.value)
 
 
-def test_all_that_is_wrong_is_told_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_all_wrong_settings_are_reported_together(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("C5C3_LOG_LEVEL", "loud")
     monkeypatch.setenv("C5C3_TASK_QEUE", "x")
     monkeypatch.setenv("C5C3_OTLP_ENDPOINT", "x")
@@ -87,7 +89,7 @@ def test_all_that_is_wrong_is_told_at_once(monkeypatch: pytest.MonkeyPatch) -> N
     ]  # fmt: skip
 
 
-def test_the_local_stacks_settings_are_not_ours(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_variables_of_the_local_stack_are_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("C5C3_STACK_HOME", "/somewhere")
     load(ConnectionSettings)
 
@@ -103,7 +105,7 @@ def test_worker_and_watcher_share_an_env_file(form: str, monkeypatch: pytest.Mon
     assert (other.task_queue, other.leader_election, other.kubeconfig) == ("q", False, Path(__file__))
 
 
-def test_payload_keys_as_saved(tmp_path: Path) -> None:
+def test_payload_key_files_work_however_an_editor_saved_them(tmp_path: Path) -> None:
     key = b" " + bytes(range(200, 230)) + b"\r"
     files = {name: save(base64.b64encode(key).decode() + "\n") for name, save in SAVED.items()}
     files |= {"raw": key, "raw-lf": key + b"\n", "raw-crlf": key + b"\r\n"}
@@ -116,7 +118,7 @@ def test_payload_keys_as_saved(tmp_path: Path) -> None:
     ("main", "settings"),
     [(worker.main, WorkerSettings), (watcher.main, WatcherSettings), (uninstall.main, WatcherSettings)],
 )
-def test_arguments_start_nothing(
+def test_help_version_and_unknown_arguments_exit_without_starting(
     main: Callable[[list[str]], object],
     settings: type[ConnectionSettings],
     capsys: pytest.CaptureFixture[str],
@@ -143,12 +145,14 @@ print(sys.modules.keys() & {"hvac"})"""
     assert printed.split() == ["set()", "set()"]
 
 
-def test_an_empty_value_is_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_empty_variable_counts_as_unset(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("C5C3_KUBECONFIG", "")
     assert load(WorkerSettings).kubeconfig is None
 
 
-def test_the_api_key_comes_from_a_file_and_is_in_no_sentence(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_api_key_is_read_from_a_file_or_variable_and_never_printed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     file = tmp_path / "key"
     file.write_text("s3cret-in-file\n")
     monkeypatch.setenv("C5C3_TEMPORAL_API_KEY_FILE", str(file))

@@ -16,7 +16,7 @@ from workflows.reconcile.observed import child_of
         (KORC_PROJECT, "", 403, False),
     ],
 )
-def test_only_a_forbidden_creation_of_a_user_names_ldap(kind, id_, code, names_ldap):
+def test_ldap_hint_appears_only_for_a_forbidden_user_creation(kind, id_, code, names_ldap):
     message = f"Expected HTTP response code [201] when accessing [POST https://keystone/v3], but got {code} instead"
     condition = {"type": "Progressing", "status": "True", "reason": "TransientError", "message": message}
     raw = {"metadata": {"name": "a", "namespace": "b"}, "status": {"id": id_, "conditions": [condition]}}

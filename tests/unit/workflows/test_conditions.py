@@ -39,7 +39,7 @@ def settled(**about: Any) -> dict[str, Any]:
     return status
 
 
-def test_a_first_status_has_every_part() -> None:
+def test_first_status_has_generation_fields_and_conditions() -> None:
     status = written(changes({}, 2, TYPES, (verdict(),), FIELDS, "", NOW))
     assert status == {
         "observedGeneration": 2,
@@ -65,18 +65,18 @@ def test_a_first_status_has_every_part() -> None:
     }
 
 
-def test_an_equal_status_is_no_write() -> None:
+def test_unchanged_status_is_not_written() -> None:
     assert changes(settled(), 2, TYPES, (verdict(),), FIELDS, "", NOW) is None
     assert changes(settled(status=False), 2, TYPES, (verdict(status=False),), FIELDS, "", NOW) is None
 
 
-def test_a_new_message_is_written_and_time_stands_still() -> None:
+def test_new_message_keeps_the_transition_time() -> None:
     status = written(changes(settled(), 2, TYPES, (verdict(message="Still there."),), FIELDS, "", NOW))
     assert of(status, "ProjectReady")["message"] == "Still there."
     assert of(status, "ProjectReady")["lastTransitionTime"] == THEN
 
 
-def test_a_new_reason_without_a_flip_leaves_time_alone() -> None:
+def test_new_reason_with_the_same_status_keeps_the_transition_time() -> None:
     live = settled(status=False, reason="WaitingForProject")
     status = written(changes(live, 2, TYPES, (verdict(status=False, reason="ProjectFailed"),), {}, "", NOW))
     assert of(status, "ProjectReady")["reason"] == "ProjectFailed"
@@ -85,21 +85,21 @@ def test_a_new_reason_without_a_flip_leaves_time_alone() -> None:
 
 
 @pytest.mark.parametrize("before", [True, False])
-def test_a_flip_moves_time_of_the_condition_and_of_ready(before: bool) -> None:
+def test_status_flip_updates_the_transition_time_of_the_condition_and_of_ready(before: bool) -> None:
     status = written(changes(settled(status=before), 2, TYPES, (verdict(status=not before),), {}, "", NOW))
     for type_ in ("ProjectReady", "Ready"):
         assert of(status, type_)["status"] == str(not before)
         assert of(status, type_)["lastTransitionTime"] == "2026-11-30T12:00:00Z"
 
 
-def test_unknown_is_not_false() -> None:
+def test_change_from_unknown_to_false_updates_the_transition_time() -> None:
     live = settled(status=False)
     live["conditions"][0]["status"] = "Unknown"
     status = written(changes(live, 2, TYPES, (verdict(status=False),), {}, "", NOW))
     assert of(status, "ProjectReady")["lastTransitionTime"] == "2026-11-30T12:00:00Z"
 
 
-def test_a_new_generation_is_recorded_everywhere_without_moving_time() -> None:
+def test_new_generation_is_recorded_everywhere_and_keeps_the_transition_time() -> None:
     status = written(changes(settled(), 3, TYPES, (verdict(),), FIELDS, "", NOW))
     assert status["observedGeneration"] == 3
     for type_ in ("ProjectReady", "Ready"):
@@ -107,7 +107,7 @@ def test_a_new_generation_is_recorded_everywhere_without_moving_time() -> None:
         assert of(status, type_)["lastTransitionTime"] == THEN
 
 
-def test_foreign_conditions_are_kept_and_do_not_count() -> None:
+def test_foreign_conditions_are_kept_and_do_not_affect_ready() -> None:
     foreign = {"type": "BackedUp", "status": "False", "reason": "Never", "message": "", "lastTransitionTime": THEN}
     live = settled(status=False)
     live["conditions"].insert(0, foreign)
@@ -140,7 +140,7 @@ def test_ready_needs_every_listed_condition_present_and_true() -> None:
     assert of(written(changes(stale, 1, two, (verdict(),), {}, "", NOW), stale), "Ready")["status"] == "False"
 
 
-def test_a_note_is_said_by_ready_and_leaves_the_rest() -> None:
+def test_note_makes_ready_false_and_leaves_other_conditions_unchanged() -> None:
     live = settled()
     status = written(changes(live, 2, TYPES, (), {}, "reading ControlPlane: 503", NOW), live)
     assert of(status, "ProjectReady") == of(live, "ProjectReady")
@@ -151,7 +151,7 @@ def test_a_note_is_said_by_ready_and_leaves_the_rest() -> None:
 
 
 @pytest.mark.parametrize("letter", ["a", "é", "€", "𝒳"])
-def test_a_long_message_is_cut_on_a_character(letter: str) -> None:
+def test_long_message_is_truncated_at_a_character_boundary(letter: str) -> None:
     for length in range(MESSAGE_LIMIT - 8, MESSAGE_LIMIT + 9):
         text = letter * (length // len(letter.encode())) + "a" * (length % len(letter.encode()))
         assert len(text.encode()) == length
@@ -165,7 +165,7 @@ def test_a_long_message_is_cut_on_a_character(letter: str) -> None:
             assert 32768 - len(short.encode()) < len(letter.encode()), "no more is cut than must be"
 
 
-def test_the_cut_applies_to_what_is_written() -> None:
+def test_written_messages_are_truncated_to_the_limit() -> None:
     status = written(changes({}, 1, TYPES, (verdict(message="€" * 20000),), {}, "é" * 40000, NOW))
     for each in status["conditions"]:
         assert len(each["message"].encode()) <= 32768
@@ -193,7 +193,7 @@ def merged(live: Any, patch: Any) -> Any:
     "before", [None, {}, {"userID": "u"}, {"userID": "u", "passwordGeneration": 3, "secretName": "s"}]
 )
 @pytest.mark.parametrize("after", [None, {}, {"userID": "v"}, {"secretName": "s"}, {"a": {"b": 1}, "c": [1]}])
-def test_a_map_reads_exactly_as_it_was_found_whatever_it_said_before(before: Any, after: Any) -> None:
+def test_patch_replaces_a_map_field_exactly_whatever_it_held_before(before: Any, after: Any) -> None:
     live = {**settled(), **({} if before is None else {"account": before})}
     patch = changes(live, 2, TYPES, (verdict(),), {**FIELDS, "account": after}, "", NOW)
     found = merged(live, patch) if patch is not None else live
@@ -202,7 +202,7 @@ def test_a_map_reads_exactly_as_it_was_found_whatever_it_said_before(before: Any
 
 
 @pytest.mark.row("S27")
-def test_a_key_that_is_gone_is_nulled_in_a_map_of_a_map_too() -> None:
+def test_removed_keys_are_nulled_in_nested_maps_too() -> None:
     live = {**settled(), "account": {"a": {"b": 1, "c": 2}, "d": 1}}
     patch = changes(live, 2, TYPES, (verdict(),), {**FIELDS, "account": {"a": {"b": 1}}}, "", NOW)
     assert patch == {"account": {"a": {"b": 1, "c": None}, "d": None}}

@@ -111,7 +111,7 @@ def test_a_full_upstream_plane_is_read() -> None:
         },
     ],
 )
-def test_what_a_plane_leaves_out_or_empty_has_the_defaults(spec: dict[str, object]) -> None:
+def test_omitted_or_empty_plane_fields_get_their_defaults(spec: dict[str, object]) -> None:
     plane = ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}, "spec": spec})
     assert not plane.external
     assert plane.auth_url == ""
@@ -148,14 +148,14 @@ def test_what_a_plane_leaves_out_or_empty_has_the_defaults(spec: dict[str, objec
         ({"mode": "External", "external": {"authURL": "https://k"}, "targetClusterRef": {"name": "edge"}}, "https://k"),
     ],
 )  # fmt: skip
-def test_where_a_service_reaches_keystone(keystone: dict[str, object], url: str) -> None:
+def test_service_auth_url_follows_the_planes_keystone_settings(keystone: dict[str, object], url: str) -> None:
     spec = {"services": {"keystone": keystone}}
     plane = ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}, "spec": spec})
     assert plane.service_auth_url == url
 
 
 @pytest.mark.parametrize("service", ["keystone", "horizon", "glance", "placement", "barbican"])
-def test_a_services_own_namespace_may_register(service: str) -> None:
+def test_dedicated_namespace_of_a_service_is_allowed(service: str) -> None:
     spec = {"services": {service: {"namespace": {"name": "dedicated"}}}}
     plane = ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}, "spec": spec})
     assert [name for name in ("openstack", "dedicated", "team-a", "") if plane.registers(name)] == [
@@ -174,7 +174,7 @@ def test_a_services_own_namespace_may_register(service: str) -> None:
         ({"kind": "SecretStore", "name": "vault"}, ("SecretStore", "vault")),
     ],
 )
-def test_the_store_to_deliver_through(ref: dict[str, str] | None, store: tuple[str, str]) -> None:
+def test_store_reference_is_the_planes_or_the_default(ref: dict[str, str] | None, store: tuple[str, str]) -> None:
     spec = {"secretStoreRef": ref} if ref else {}
     plane = ControlPlane.model_validate({"metadata": {"name": "cp"}, "spec": spec})
     assert (plane.store_ref["kind"], plane.store_ref["name"]) == store
@@ -187,18 +187,18 @@ def test_a_managed_plane_has_no_external_url() -> None:
 
 
 @pytest.mark.parametrize("value", ["false", "True", "yes", ""])
-def test_only_true_pauses(value: str) -> None:
+def test_only_the_exact_value_true_pauses_a_plane(value: str) -> None:
     meta = {"name": "cp", "annotations": {PAUSED: value}}
     assert not ControlPlane.model_validate({"metadata": meta}).paused
 
 
-def test_an_unreadable_plane_is_an_error_that_hides_what_it_read() -> None:
+def test_validation_error_of_a_plane_does_not_quote_its_values() -> None:
     with pytest.raises(ValidationError) as raised:
         ControlPlane.model_validate({"metadata": {"name": "cp"}, "spec": {"region": ["s3cret-value"]}})
     assert "s3cret-value" not in str(raised.value)
 
 
-def test_a_lean_plane_answers_the_same_and_is_small() -> None:
+def test_lean_plane_gives_the_same_answers_and_is_small() -> None:
     plane = ControlPlane.model_validate(UPSTREAM)
     lean = plane.lean()
     for ask in ("key", "external", "auth_url", "endpoint_type", "admin_domain", "admin_project", "cred_ref",
@@ -215,7 +215,7 @@ def with_entries(*entries: object, allowed: tuple[str, ...] = ()) -> dict[str, o
     return {"metadata": {"name": "cp"}, "spec": {"namespaceAssignments": list(entries), "korc": korc}}
 
 
-def test_the_first_entry_counts_and_duplicates_are_named() -> None:
+def test_first_assignment_of_a_namespace_counts_and_duplicates_are_listed() -> None:
     remote = {"namespace": "a", "targetClusterRef": {"name": "edge-1"}}
     first = {"namespace": "a", "allowedRoles": ["reader"]}
     second = {"namespace": "a", "allowedRoles": ["admin"], "allowCatalogEntries": True}
@@ -228,7 +228,7 @@ def test_the_first_entry_counts_and_duplicates_are_named() -> None:
     assert whole.duplicate_assignments() == [("a", "")]
 
 
-def test_an_order_receives_the_same_plane_however_many_other_entries_there_are() -> None:
+def test_plane_passed_to_an_order_omits_the_entries_of_other_namespaces() -> None:
     own = {"namespace": "a", "allowedRoles": ["member"]}
     names = tuple(f"n{number}" for number in range(900))
     others = [{"namespace": name} for name in names]

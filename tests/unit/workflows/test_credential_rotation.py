@@ -35,7 +35,7 @@ WAITS, ASKS = "WaitingForRotation", "WaitingForRotation, requested"
         ({"reMint": True}, {"lastTriggeredGeneration": 5}, ["NoRotationNeeded"] * 5),
     ],
 )
-def test_the_verdict(spec, status, expected):
+def test_verdict_for_each_combination_of_spec_status_and_target(spec, status, expected):
     parsed = CredentialRotationSpec.model_validate(spec), 5, CredentialRotationStatus.model_validate(status)
     found = [decide(*parsed, target) for target in TARGETS.values()]
     assert [each.verdict.reason + (", requested" if each.request else "") for each in found] == expected

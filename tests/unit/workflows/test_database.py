@@ -104,7 +104,7 @@ def test_names_follow_the_order_and_the_cluster_it_lives_on() -> None:
 
 
 @pytest.mark.row("M07")
-def test_children_carry_three_labels_and_what_is_delivered_two() -> None:
+def test_children_have_three_labels_and_the_delivered_secret_has_two() -> None:
     want = ordered(order(cluster="edge-1"))
     three = {
         "c5c3.io/mariadbdatabase-name": "reports-db",
@@ -129,7 +129,7 @@ def test_children_carry_three_labels_and_what_is_delivered_two() -> None:
 
 
 @pytest.mark.parametrize(("length", "long"), [(1, True), (36, True), (37, False), (63, False)])
-def test_the_certificates_name_is_one_that_cert_manager_takes(length: int, long: bool) -> None:
+def test_common_name_of_the_certificate_fits_64_characters(length: int, long: bool) -> None:
     namespace = "n" * length
     spec = database_engine.certificate(namespace)["spec"]
     assert spec["commonName"] == f"order-db-openbao-client{f'.{namespace}.svc' if long else ''}"
@@ -137,7 +137,7 @@ def test_the_certificates_name_is_one_that_cert_manager_takes(length: int, long:
 
 
 @pytest.mark.row("M07")
-def test_the_generator_speaks_to_the_openbao_of_the_planes_store() -> None:
+def test_generator_uses_the_openbao_of_the_planes_store() -> None:
     vault = {
         "server": "https://bao.example.org",
         "namespace": "ns",
@@ -172,13 +172,13 @@ def test_the_generator_logs_in_to_the_namespace_of_the_stores_login(login: Objec
 
 @pytest.mark.row("M08")
 @pytest.mark.parametrize("name", ["a", "Tenant_1", "a" * 64, "0", "_"])
-def test_identifiers(name: str) -> None:
+def test_valid_schema_names_are_identifiers(name: str) -> None:
     assert schema.is_identifier(name)
 
 
 @pytest.mark.row("M08")
 @pytest.mark.parametrize("name", ["", "tenant-a", "tenant%", "ten`ant", "a" * 65, "ünïcode", "a b", "a\n", "a.b"])
-def test_what_is_no_identifier(name: str) -> None:
+def test_invalid_schema_names_are_not_identifiers(name: str) -> None:
     assert not schema.is_identifier(name)
 
 
@@ -189,7 +189,7 @@ def test_the_servers_own_schemas_are_reserved_in_any_case() -> None:
     assert not schema.is_reserved("system")
 
 
-def test_the_role_says_exactly_this() -> None:
+def test_openbao_role_has_exactly_the_expected_statements_and_ttls() -> None:
     assert schema.role("tenant_a_b", "openstack") == {
         "db_name": "keystone-openstack",
         "creation_statements": [
@@ -240,7 +240,7 @@ def test_a_stored_role_compares_equal_whatever_unit_its_times_have(ttl: object) 
         {"db_name": "keystone-other"},
     ],
 )
-def test_a_stored_role_that_differs_in_anything_differs(change: Object) -> None:
+def test_stored_role_with_any_changed_field_compares_unequal(change: Object) -> None:
     wanted = schema.role("a", "ns")
     assert not schema.same_role({**wanted, **change}, wanted)
 
@@ -263,7 +263,7 @@ def test_a_stored_role_that_differs_in_anything_differs(change: Object) -> None:
         ({"infrastructure": {}}, "not run by the plane"),
     ],
 )
-def test_planes_that_issue_no_credentials(spec: Object, word: str) -> None:
+def test_plane_without_dynamic_credentials_is_refused_on_both_conditions(spec: Object, word: str) -> None:
     gate = gates.dynamic(plane(**spec))
     assert gate is not None
     assert (gate.reason, gate.requeue_after) == (reasons.DYNAMIC_UNAVAILABLE, 600)
@@ -275,7 +275,7 @@ def test_planes_that_issue_no_credentials(spec: Object, word: str) -> None:
 
 
 @pytest.mark.row("M04", "M05")
-def test_planes_that_do() -> None:
+def test_plane_with_dynamic_credentials_passes_the_gate_once_onboarded() -> None:
     assert gates.dynamic(plane()) is None
     static = {"database": {"clusterRef": {"name": "mariadb"}, "credentialsMode": "Static"}}
     override = {"keystone": {"databaseCredentialsMode": "Dynamic"}}
@@ -287,7 +287,7 @@ def test_planes_that_do() -> None:
     assert "setup-database-tenant" in gate.message
 
 
-def test_a_name_that_no_label_carries_reads_as_an_invalid_one() -> None:
+def test_name_too_long_for_a_label_is_reported_as_invalid() -> None:
     gate = shared.order_name(order("a" * 64))
     assert gate is not None
     assert [v.reason for v in KIND.refused({}, gate)] == ["DatabaseNameInvalid", "DeliveryError"]
@@ -315,7 +315,7 @@ def test_without_a_ready_server_nothing_is_done() -> None:
     ("name", "reason"),
     [("app.v1", "DatabaseNameInvalid"), ("sys", "DatabaseNameReserved"), ("keystone", "DatabaseCollision")],
 )
-def test_refused_names_ask_for_nothing_and_for_no_quick_look(name: str, reason: str) -> None:
+def test_refused_schema_names_cause_no_writes_and_only_slow_polls(name: str, reason: str) -> None:
     scene = Scene(ordered(order(name)))
     scene.server()
     decision = decided(scene)
@@ -346,7 +346,7 @@ def test_a_schema_that_another_database_has_is_a_collision(spec: Object, taken: 
 
 
 @pytest.mark.row("M09")
-def test_the_same_order_on_another_cluster_is_somebody_else() -> None:
+def test_same_named_order_on_another_cluster_collides() -> None:
     scene = Scene(ordered())
     scene.server()
     twin = ordered(order(cluster="edge-1"))
@@ -397,7 +397,7 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
         assert lacking in decision.verdict.message
 
 
-def test_a_certificate_that_somebody_has_changed_is_mended_and_their_other_fields_are_no_matter() -> None:
+def test_edited_certificate_is_repaired_but_added_fields_are_ignored() -> None:
     scene = Scene(ordered())
     scene.server()
     scene.claims[manifests.claim(scene.want)] = scene.want.ref.workflow_id
@@ -409,7 +409,7 @@ def test_a_certificate_that_somebody_has_changed_is_mended_and_their_other_field
     assert [(w.act, w.kind.kind) for w in decided(scene).writes] == [(Act.APPLY, "Certificate")]
 
 
-def test_the_identity_is_not_looked_for_once_it_has_served() -> None:
+def test_service_account_is_not_checked_once_a_credential_exists() -> None:
     scene = Scene(ordered())
     scene.server()
     scene.client()
@@ -422,7 +422,7 @@ def credential(scene: Scene) -> Decision:
     return decide_credential(scene.want, scene.seen)
 
 
-def test_schema_before_generator_and_each_waited_for_by_name() -> None:
+def test_database_is_created_before_the_generator_and_each_wait_names_its_object() -> None:
     scene = Scene(ordered())
     decision = credential(scene)
     assert [(w.act, w.kind.kind) for w in decision.writes] == [(Act.APPLY, "Database")]
@@ -446,7 +446,7 @@ def test_schema_before_generator_and_each_waited_for_by_name() -> None:
 
 
 @pytest.mark.row("M17")
-def test_a_credential_is_waited_for_and_its_user_may_have_any_name() -> None:
+def test_order_waits_for_a_credential_and_accepts_any_user_name() -> None:
     """OpenBao's connection may have a `username_template`."""
     scene = Scene(ordered())
     scene.credential("")
@@ -474,7 +474,7 @@ def test_a_credential_whose_refresh_is_overdue_is_not_ready(hours: int, there: b
 
 
 @pytest.mark.row("M16")
-def test_what_says_everything_that_is_wanted_is_not_applied_again() -> None:
+def test_object_that_contains_all_wanted_fields_is_not_applied_again() -> None:
     scene = Scene(ordered())
     scene.credential()
     grown = manifests.external_secret(scene.want)
@@ -491,7 +491,7 @@ def test_what_says_everything_that_is_wanted_is_not_applied_again() -> None:
     assert [(write.act, write.kind.kind) for write in credential(scene).writes] == [(Act.APPLY, "ExternalSecret")]
 
 
-def test_the_character_set_of_a_database_that_is_there_is_never_changed() -> None:
+def test_character_set_of_an_existing_database_is_never_changed() -> None:
     new = manifests.database(ordered())["spec"]
     assert (new["characterSet"], new["collate"]) == ("utf8mb4", "utf8mb4_unicode_520_ci")
     scene = Scene(ordered())
@@ -505,7 +505,7 @@ def test_the_character_set_of_a_database_that_is_there_is_never_changed() -> Non
 
 
 @pytest.mark.row("M15")
-def test_a_strangers_database_is_refused_and_a_policy_edit_is_applied() -> None:
+def test_a_foreign_database_is_refused_and_a_policy_edit_is_applied() -> None:
     scene = Scene(ordered())
     scene.put(manifests.database(scene.want), READY, metadata={"labels": {}})
     decision = credential(scene)
@@ -529,7 +529,7 @@ def test_a_strangers_database_is_refused_and_a_policy_edit_is_applied() -> None:
         ("[2001:db8::1]:65535", "2001:db8::1", 65535),
     ],
 )
-def test_a_published_endpoint_is_split(endpoint: str, host: str, port: int) -> None:
+def test_published_endpoint_is_parsed_into_host_and_port(endpoint: str, host: str, port: int) -> None:
     assert Address.parse(endpoint) == Address(host=host, port=port)
 
 
@@ -552,7 +552,7 @@ def test_a_published_endpoint_is_split(endpoint: str, host: str, port: int) -> N
         "db:٣",
     ],
 )
-def test_what_is_no_endpoint(endpoint: str) -> None:
+def test_invalid_endpoint_is_not_parsed(endpoint: str) -> None:
     assert Address.parse(endpoint) is None
 
 
@@ -587,7 +587,7 @@ def test_the_address_is_the_service_on_keystones_cluster_and_the_published_one_e
         ({"replication": {"enabled": False}, "galera": None}, "mariadb", 3306),
     ],
 )
-def test_the_address_is_where_the_server_accepts_writes(spec: Object, host: str, port: int) -> None:
+def test_delivered_address_is_the_servers_write_endpoint(spec: Object, host: str, port: int) -> None:
     scene = Scene(ordered())
     scene.put(manifests.mariadb(scene.want), READY, spec=spec)
     to = delivery.address(scene.want, scene.seen.of(manifests.mariadb(scene.want)))
@@ -606,7 +606,7 @@ def deliver(live: Child | None, ca: str | None = None) -> Decision:
     return delivery.decide_delivery(ordered(), delivery.Content(TO, data, "2026-01-01T00:00:00Z"), live)
 
 
-def test_what_is_delivered_is_said_in_status() -> None:
+def test_status_describes_the_delivered_secret() -> None:
     decision = deliver(DELIVERED)
     assert (decision.verdict.reason, decision.verdict.status, decision.writes) == ("Delivered", True, ())
     assert decision.fields == {
@@ -619,7 +619,7 @@ def test_what_is_delivered_is_said_in_status() -> None:
 
 
 @pytest.mark.row("M22")
-def test_what_differs_is_written_and_a_strangers_is_not() -> None:
+def test_missing_or_edited_secret_is_written_but_a_foreign_one_is_refused() -> None:
     edited = DELIVERED.model_copy(update={"data": {**DATA, "password": "other"}})
     for live in (None, edited):
         decision = deliver(live)
@@ -648,7 +648,7 @@ def test_a_secret_with_the_current_credential_is_not_called_stale() -> None:
 
 
 @pytest.mark.row("M21")
-def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
+def test_ca_is_delivered_with_tls_and_removed_without_it() -> None:
     decision = deliver(DELIVERED, ca="")
     assert (decision.verdict.reason, decision.writes) == ("WaitingForCABundle", ())
     assert len(deliver(DELIVERED, "ca").writes) == 1
@@ -673,11 +673,11 @@ def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
         ({}, None),
     ],
 )
-def test_when_there_is_an_authority_to_deliver(tls: Object, name: str | None) -> None:
+def test_ca_secret_is_named_only_if_tls_is_enabled(tls: Object, name: str | None) -> None:
     assert delivery.ca_secret(plane(infrastructure={"database": {"clusterRef": {"name": "m"}, "tls": tls}})) == name
 
 
-def test_a_skipped_delivery_looks_again_when_the_schema_does() -> None:
+def test_skipped_delivery_inherits_the_databases_requeue_interval() -> None:
     verdict = Verdict(type="DatabaseReady", status=False, reason="DatabaseNameReserved", message="m", requeue_after=600)
     skipped = delivery.skipped(verdict)
     assert (skipped.type, skipped.reason, skipped.requeue_after) == ("DeliveryReady", "WaitingForCredentials", 600)
@@ -694,7 +694,7 @@ def teardown(scene: Scene, policy: str = "") -> Removing:
 
 
 @pytest.mark.row("M23", "M24")
-def test_deletes_come_in_order_and_the_policy_in_force_before_the_database() -> None:
+def test_teardown_deletes_in_order_and_patches_the_policy_before_deleting_the_database() -> None:
     scene = Scene(ordered())
     scene.credential()
     scene.put(manifests.delivered(scene.want))
@@ -711,7 +711,7 @@ def test_deletes_come_in_order_and_the_policy_in_force_before_the_database() -> 
     assert len(late.left) == 4
 
 
-def test_what_is_left_is_said_in_the_words_of_whoever_serves_it() -> None:
+def test_remaining_children_are_reported_with_their_controllers_messages() -> None:
     scene = Scene(ordered())
     scene.credential()
     ready = {"type": "Ready", "status": "False", "reason": "Failed", "message": "no connection"}
@@ -723,7 +723,7 @@ def test_what_is_left_is_said_in_the_words_of_whoever_serves_it() -> None:
     assert "(held by f; External Secrets: no connection)" in left["ExternalSecret"]
 
 
-def test_what_is_not_ours_stays() -> None:
+def test_teardown_leaves_foreign_objects_alone() -> None:
     scene = Scene(ordered())
     labels = manifests.database(scene.want)["metadata"]["labels"]
     scene.put({"kind": DATABASE, "metadata": {"name": "theirs", "namespace": "openstack", "labels": labels}})
@@ -733,7 +733,7 @@ def test_what_is_not_ours_stays() -> None:
     assert teardown(scene, "Delete") == Removing()
 
 
-def test_fingerprints_tell_values_apart_and_empty_ones() -> None:
+def test_fingerprints_differ_per_value_and_are_empty_for_an_empty_value() -> None:
     assert fingerprint(b"") == ""
     assert fingerprint(b"a") != fingerprint(b"b")
 

@@ -119,12 +119,12 @@ def test_names_close_to_reserved_ones_are_served(name: str) -> None:
     says(ask(name=name), "ProbingForCollision", APPLY_PROBE)
 
 
-def test_the_reserved_admin_project_is_the_planes_own() -> None:
+def test_reserved_admin_project_name_comes_from_the_planes_spec() -> None:
     says(ask(name="SYSTEM", projectName="system"), "ProjectCollision", requeue_after=600)
     says(ask(name="admin", projectName="system"), "ProbingForCollision", APPLY_PROBE)
 
 
-def test_nobody_is_told_to_delete_an_order_that_has_the_planes_admin_project() -> None:
+def test_refusal_does_not_suggest_deleting_an_order_that_owns_the_planes_admin_project() -> None:
     """The plane may come to use a project that was ordered."""
     assert "delete this order" in says(
         ask(name="billing", projectName="billing"), "ProjectCollision", requeue_after=600
@@ -138,7 +138,7 @@ def test_nobody_is_told_to_delete_an_order_that_has_the_planes_admin_project() -
 # -- before the managed project exists --------------------------------------------------------------------------
 
 
-def test_a_probe_is_asked_first() -> None:
+def test_new_order_creates_a_probe_first() -> None:
     assert "'billing'" in says(ask(), "ProbingForCollision", APPLY_PROBE)
 
 
@@ -156,26 +156,26 @@ def test_a_wait_on_an_external_plane_names_its_cause() -> None:
 
 
 @pytest.mark.parametrize("conditions", [(AVAILABLE, SUCCESS), stopped(AMBIGUOUS)])
-def test_what_exists_already_is_never_taken_over(conditions: tuple[dict[str, Any], ...]) -> None:
+def test_existing_project_is_never_taken_over(conditions: tuple[dict[str, Any], ...]) -> None:
     message = says(ask(probe=probe(*conditions)), "ProjectCollision")
     for part in ("'billing'", "'Default'", "never taken over", "projectName"):
         assert part in message
 
 
-def test_a_probe_that_found_something_is_asked_anew_after_a_while() -> None:
+def test_probe_that_found_a_project_is_recreated_after_a_while() -> None:
     """An import never notices that what it found has gone since."""
     says(ask(probe=probe(AVAILABLE, age=timedelta(minutes=1))), "ProjectCollision")
     says(ask(probe=probe(AVAILABLE, age=timedelta(minutes=3))), "ProjectCollision", DROP_PROBE)
 
 
-def test_a_probe_whose_find_was_deleted_is_asked_anew() -> None:
+def test_probe_whose_project_was_deleted_is_recreated() -> None:
     """K-ORC stops retrying then, so the order would wait forever."""
     spent = probe(*stopped("resource has been deleted from OpenStack", "UnrecoverableError"), id_="p-9")
     says(ask(probe=spent), "ProbingForCollision", DROP_PROBE)
     says(ask(probe=probe(*stopped("bad filter"))), "ProbingForCollision")
 
 
-def test_a_name_that_is_free_is_claimed_before_it_is_taken() -> None:
+def test_free_name_is_claimed_before_the_project_is_created() -> None:
     free = probe(*ABSENT)
     says(ask(probe=free), "WaitingForProject", CLAIM)
     says(ask(probe=free, claimed_by=ORDER.workflow_id), "WaitingForProject", APPLY, DROP_PROBE)
@@ -187,7 +187,7 @@ def test_a_name_that_another_order_claims_is_a_collision(holder: str) -> None:
     assert manifests.claim(plane(), "billing") in message
 
 
-def test_a_strangers_object_under_the_probes_name_is_left_alone() -> None:
+def test_a_foreign_object_under_the_probes_name_is_left_alone() -> None:
     for labels in (
         {},
         {
@@ -209,7 +209,7 @@ def test_a_probe_of_an_earlier_order_is_waited_for_or_dropped() -> None:
 # -- the managed project ----------------------------------------------------------------------------------------
 
 
-def test_a_project_that_is_there_is_ready() -> None:
+def test_available_project_makes_the_order_ready() -> None:
     decision = ask(managed(AVAILABLE, SUCCESS, id_="p-1"))
     assert "'billing'" in says(decision, "ProjectProvisioned", requeue_after=None)
     assert decision.fields == {"projectID": "p-1", "projectName": "billing", "domainName": "Default"}
@@ -229,7 +229,7 @@ def test_the_domain_in_status_is_the_planes_admin_domain() -> None:
         managed(condition("Progressing", "True", "TransientError", "503")),
     ],
 )
-def test_a_project_that_is_not_yet_there_is_waited_for(project: Child) -> None:
+def test_project_that_is_not_yet_available_is_waited_for(project: Child) -> None:
     assert project.metadata.name in says(ask(project), "WaitingForProject")
 
 
@@ -239,12 +239,12 @@ def test_a_wait_for_the_project_on_an_external_plane_names_its_cause() -> None:
 
 
 @pytest.mark.parametrize("reason", ["InvalidConfiguration", "UnrecoverableError"])
-def test_a_terminal_error_is_told_in_korcs_words_and_not_classified(reason: str) -> None:
+def test_terminal_error_is_reported_with_korcs_message_and_not_classified(reason: str) -> None:
     project = managed(*stopped("Expected HTTP 201 but got 409", reason))
     assert "Expected HTTP 201 but got 409" in says(ask(project, external=URL), "ProjectFailed")
 
 
-def test_a_resource_that_was_deleted_elsewhere_reads_as_a_failure() -> None:
+def test_project_deleted_in_keystone_is_reported_as_failed() -> None:
     """K-ORC reports Available Unknown with UnrecoverableError, and keeps the id."""
     words = "resource has been deleted from OpenStack"
     gone = managed(
@@ -256,7 +256,7 @@ def test_a_resource_that_was_deleted_elsewhere_reads_as_a_failure() -> None:
     assert words in says(ask(gone, by_id(*GONE)), "ProjectFailed")
 
 
-def test_a_strangers_project_object_is_left_alone() -> None:
+def test_a_foreign_project_object_is_left_alone() -> None:
     message = says(
         ask(managed(AVAILABLE, id_="p-1", labels={"c5c3.io/keystoneproject-name": "reporting"})), "ProjectError"
     )
@@ -276,7 +276,7 @@ def by_id(*conditions: dict[str, Any], of: str = "p-1", **more: Any) -> Child:
 GONE = stopped("referenced resource does not exist in OpenStack", "UnrecoverableError")
 
 
-def test_a_project_that_says_something_else_is_brought_up_to_date_once_it_is_known_to_exist() -> None:
+def test_outdated_project_is_updated_only_after_a_probe_confirms_that_it_exists() -> None:
     """Some versions of K-ORC look for the name again if the resource is gone, and any change wakes them."""
     old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
     for stale in (managed(AVAILABLE, id_="p-1", name="older"), korc(AVAILABLE, id_="p-1", body=old)):
@@ -299,7 +299,7 @@ def test_a_project_that_says_something_else_is_brought_up_to_date_once_it_is_kno
     says(ask(managed(fetched, id_="p-1", name="older"), known="p-1"), "WaitingForProject", APPLY_PROBE)
 
 
-def test_an_id_that_no_import_takes_is_asked_for_by_name() -> None:
+def test_project_with_an_id_too_long_for_an_import_is_probed_by_name() -> None:
     long = "f" * 64
     stale = managed(AVAILABLE, id_=long, name="older")
     (asked,) = ask(stale, known=long).writes
@@ -309,7 +309,7 @@ def test_an_id_that_no_import_takes_is_asked_for_by_name() -> None:
     says(ask(stale, probe(*ABSENT), known=long), "ProjectFailed")
 
 
-def test_what_korc_or_people_add_is_no_difference() -> None:
+def test_fields_added_by_korc_or_people_cause_no_write() -> None:
     body = manifests.project(project_manifests(ORDER, plane()), "billing")
     body["metadata"]["labels"]["team"] = "x"
     body["spec"]["managedOptions"] = {"onDelete": "delete"}
@@ -327,21 +327,21 @@ def just_cleared() -> dict[str, str]:
     return {UNLATCHED_AT: (NOW - timedelta(seconds=5)).isoformat()}
 
 
-def test_a_latch_with_a_known_resource_is_cleared_when_it_is_due_and_the_resource_exists() -> None:
+def test_latched_error_with_an_id_is_cleared_once_due_and_the_project_is_confirmed() -> None:
     says(ask(managed(*LATCHED, id_="p-1")), "WaitingForProject", APPLY_PROBE)
     assert REFUSED in says(ask(managed(*LATCHED, id_="p-1"), by_id(AVAILABLE, id_="p-1")), "ProjectFailed", UNLATCH)
     says(ask(managed(*LATCHED, id_="p-1"), by_id(*GONE)), "ProjectFailed")
     says(ask(managed(*LATCHED, id_="p-1", annotations=just_cleared())), "ProjectFailed")
 
 
-def test_an_answer_of_keystones_stays_latched_and_nothing_else_does() -> None:
+def test_keystones_own_refusal_stays_latched_but_transport_errors_are_cleared() -> None:
     for words in ("Expected HTTP 201 but got 409", "Expected HTTP 201 but got 501"):
         says(ask(managed(*stopped(words), id_="p-1")), "ProjectFailed")
     for words in (f"{REFUSED} x509", f"{REFUSED} 401", "Unable to re-authenticate: Expected HTTP 201 but got 401"):
         says(ask(managed(*stopped(words), id_="p-1"), by_id(AVAILABLE, id_="p-1")), "ProjectFailed", UNLATCH)
 
 
-def test_a_latch_on_an_external_plane_names_its_cause_for_as_long_as_it_lasts() -> None:
+def test_latched_error_on_an_external_plane_keeps_its_specific_reason() -> None:
     for note in ({}, just_cleared()):
         latched = managed(*LATCHED, id_="p-1", annotations=note)
         assert (
@@ -354,7 +354,7 @@ def test_a_latch_on_an_external_plane_names_its_cause_for_as_long_as_it_lasts() 
         )
 
 
-def test_a_latch_without_a_resource_is_cleared_only_past_a_probe_younger_than_it() -> None:
+def test_latched_error_without_an_id_is_cleared_only_after_a_newer_probe() -> None:
     latched = managed(*LATCHED)
     says(ask(latched), "WaitingForProject", APPLY_PROBE)
     says(ask(latched, probe(*WORKING)), "WaitingForProject")
@@ -365,14 +365,14 @@ def test_a_latch_without_a_resource_is_cleared_only_past_a_probe_younger_than_it
     says(ask(managed(*LATCHED, annotations=just_cleared())), "ProjectFailed")
 
 
-def test_a_probe_for_something_else_clears_nothing() -> None:
+def test_probe_for_another_name_does_not_clear_a_latched_error() -> None:
     """The probe has the right object name, but is left from before the order's name was edited."""
     other = probe(*ABSENT, name="older", age=timedelta(minutes=2))
     says(ask(managed(*LATCHED), other), "WaitingForProject", DROP_PROBE)
     says(ask(managed(*LATCHED), probe(*ABSENT, name="older", deleting=True)), "WaitingForProject")
 
 
-def test_an_update_is_no_way_around_that_probe() -> None:
+def test_update_of_a_latched_project_also_waits_for_a_fresh_probe() -> None:
     """A new generation wakes K-ORC just as a clearing does."""
     old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
     for words in (REFUSED, "Expected HTTP 201 but got 409"):
@@ -387,7 +387,7 @@ def test_an_earlier_orders_project_of_another_name_is_refused(id_: str) -> None:
     assert "'older'" in says(ask(managed(*LATCHED, id_=id_, name="older")), "ProjectError")
 
 
-def test_a_strangers_probe_answers_nothing_and_is_not_dropped() -> None:
+def test_foreign_probe_is_neither_trusted_nor_deleted() -> None:
     for age in (2, 4):
         theirs = probe(*ABSENT, age=timedelta(minutes=age), labels={})
         message = says(ask(managed(*LATCHED), theirs), "ProjectError")
@@ -423,23 +423,23 @@ DETACHED["spec"] = {**DETACHED["spec"], "managedOptions": {"onDelete": "detach"}
     ],
 )
 @pytest.mark.parametrize("gone", [False, True])
-def test_what_is_known_or_harmless_goes_managed_before_probe(project: Child, gone: bool) -> None:
+def test_project_that_is_safe_to_delete_is_deleted_before_its_probe(project: Child, gone: bool) -> None:
     assert does(removal(project, gone=gone)) == (DELETE,)
     assert does(removal(project, probe(*ABSENT), gone=gone)) == (DELETE, DROP_PROBE)
 
 
-def test_a_deletion_waits_for_a_proof() -> None:
+def test_deletion_first_probes_that_keystone_answers() -> None:
     found = decide_removal((PROJECTS,), MARKS, plane(), seen(managed(AVAILABLE, id_="p-1"), None))
     assert does(found) == ((Act.APPLY, f"{PROJECT}-before-probe"),)
 
 
-def test_what_is_going_is_waited_for_and_what_is_gone_is_not() -> None:
+def test_removal_waits_for_a_terminating_child_and_ends_when_none_is_left() -> None:
     going = removal(managed(*LATCHED, deleting=True))
     assert (does(going), len(going.left), going.linger) == ((), 1, True)
     assert removal() == Removing()
 
 
-def test_what_is_going_gets_the_credentials_as_they_are_called_now() -> None:
+def test_terminating_child_gets_the_planes_current_credentials_reference() -> None:
     """K-ORC logs in to release any object, so an outdated cloud name would block the deletion."""
     old, ref = plane(cloudCredentialsRef={"cloudName": "old"}), {"cloudName": "admin"}
     project = korc(
@@ -460,7 +460,7 @@ def test_what_is_going_gets_the_credentials_as_they_are_called_now() -> None:
     assert does(removal(project, gone=True)) == (), "there is nothing to log in with"
 
 
-def test_a_strangers_object_is_not_removed() -> None:
+def test_a_foreign_object_is_not_removed() -> None:
     for project in (
         managed(AVAILABLE, labels={}),
         korc(AVAILABLE, body={**DETACHED, "metadata": {**DETACHED["metadata"], "name": "another"}}),
@@ -468,16 +468,16 @@ def test_a_strangers_object_is_not_removed() -> None:
         assert removal(project) == Removing()
 
 
-def test_what_never_reached_keystone_is_let_go_of() -> None:
+def test_project_that_never_reached_keystone_is_detached() -> None:
     assert does(removal(managed(*WORKING))) == (DETACH,)
 
 
-def test_without_a_plane_what_has_no_id_is_let_go_of_and_nobody_is_waited_for() -> None:
+def test_without_a_plane_a_project_without_an_id_is_detached_without_waiting() -> None:
     found = removal(managed(*LATCHED), gone=True)
     assert (does(found), found.linger) == ((DETACH,), False)
 
 
-def test_what_is_being_created_now_is_waited_for() -> None:
+def test_removal_waits_briefly_for_a_project_that_korc_is_creating() -> None:
     creating = condition("Progressing", "True", "Progressing", "creating")
     for conditions in ((), (creating,)):
         found = removal(managed(*conditions, age=timedelta(seconds=5)))
@@ -489,7 +489,9 @@ TRANSIENT = (condition("Progressing", "True", "TransientError", "503", since=LAT
 
 
 @pytest.mark.parametrize("conditions", [LATCHED, stopped("409", since=LATCHED_AT), TRANSIENT])
-def test_without_an_id_a_probe_decides_whose_resource_the_name_is(conditions: tuple[dict[str, Any], ...]) -> None:
+def test_probe_decides_whether_a_project_without_an_id_is_deleted_or_detached(
+    conditions: tuple[dict[str, Any], ...],
+) -> None:
     project = managed(*conditions, age=timedelta(seconds=5))
     assert does(removal(project)) == (APPLY_PROBE,)
     (asked,) = removal(project).writes
@@ -511,7 +513,7 @@ def test_without_an_id_a_probe_decides_whose_resource_the_name_is(conditions: tu
 
 
 @pytest.mark.row("S29")
-def test_a_probe_for_something_else_does_not_let_what_has_no_id_be_deleted_by_name() -> None:
+def test_probe_for_another_name_does_not_permit_deleting_a_project_without_an_id() -> None:
     project = managed(*LATCHED)
     for left in (probe(*ABSENT, name="older"), probe(AVAILABLE, name="older"), probe(*WORKING, name="older")):
         assert does(removal(project, left)) == (DROP_PROBE,)

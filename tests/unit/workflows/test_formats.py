@@ -29,7 +29,7 @@ def gcfg(text):
 
 @given(TEXTS)
 @example(ODD)
-def test_a_password_login_survives_in_both_formats(text):
+def test_password_login_round_trips_through_cloud_conf_and_env_formats(text):
     keys = formats.additional(CLOUD, clouds.password_login(CLOUD, text, text, text, text), BOTH, "")
     options = ("username", "password", "user-domain-name", "tenant-name", "tenant-domain-name")
     assert gcfg(keys.pop("cloud.conf")) == {

@@ -19,7 +19,7 @@ def test_a_cluster_name_that_fits_a_label_passes() -> None:
 
 
 @pytest.mark.parametrize("name", ["c" * 64, "é" * 32])
-def test_a_cluster_name_that_does_not_is_told_and_nobody_looks_again(name: str) -> None:
+def test_overlong_cluster_name_is_refused_without_a_requeue(name: str) -> None:
     gate = gates.cluster_name(order(cluster=name))
     assert gate is not None
     assert gate.reason == "ClusterNameTooLong"
@@ -32,7 +32,7 @@ def test_an_order_name_that_fits_a_label_passes() -> None:
     assert gates.order_name(order("n" * 63)) is None
 
 
-def test_an_order_name_that_does_not_is_told() -> None:
+def test_overlong_order_name_is_refused_without_a_requeue() -> None:
     gate = gates.order_name(order("n" * 64))
     assert gate is not None
     assert gate.reason == ""
@@ -49,7 +49,7 @@ def test_an_assigned_namespace_passes_on_exactly_its_cluster() -> None:
     assert gates.assignment(order(namespace="team"), KEY, here) is not None
 
 
-def test_no_plane_at_home_says_so() -> None:
+def test_missing_plane_is_reported_on_the_management_cluster() -> None:
     gate = gates.assignment(order(), KEY, None)
     assert gate is not None
     assert gate.reason == "ControlPlaneNotFound"
@@ -57,7 +57,7 @@ def test_no_plane_at_home_says_so() -> None:
     assert gate.requeue_after == 10
 
 
-def test_an_unassigned_namespace_is_told_where_and_how() -> None:
+def test_unassigned_namespace_message_names_the_field_plane_and_cluster() -> None:
     for ref, where in ((order(), "the management cluster"), (order(cluster="edge-1"), "edge-1")):
         gate = gates.assignment(ref, KEY, plane())
         assert gate is not None
@@ -67,7 +67,7 @@ def test_an_unassigned_namespace_is_told_where_and_how() -> None:
             assert part in gate.message
 
 
-def test_on_a_target_cluster_a_missing_plane_reads_byte_for_byte_like_an_unassigned_one() -> None:
+def test_on_a_target_cluster_a_missing_plane_looks_exactly_like_a_missing_assignment() -> None:
     """The result reveals neither the plane's other assignments nor its readiness."""
     ref = order(cluster="edge-1")
 

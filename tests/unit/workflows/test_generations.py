@@ -173,7 +173,7 @@ class Story:
         pytest.param((0, 0), 12, [2], None, None, None, id="off without a grace"),
     ],
 )
-def test_times_after_a_first_credential_for_10_and_2_hours(
+def test_schedule_gives_the_expected_generations_and_wake_rotation_and_expiry_times(
     schedule: tuple[int, int],
     hour: int,
     generations: list[int],
@@ -201,7 +201,7 @@ def test_a_begun_generation_is_finished_before_a_higher_one() -> None:
     assert sorted(story.credentials) == [2, 5]
 
 
-def test_the_delivered_generation_outlasts_its_grace() -> None:
+def test_delivered_generation_outlasts_its_grace_period_while_delivery_is_blocked() -> None:
     story = Story()
     story.blocked = True
     story.raise_by(1)

@@ -18,12 +18,12 @@ def test_the_largest_annotations_are_not_inherited() -> None:
     assert Inherited.of({"annotations": annotations}).annotations == small
 
 
-def test_no_metadata_makes_a_step_input_large() -> None:
+def test_step_input_stays_small_however_large_the_metadata_is() -> None:
     many = {f"key-{number}": "x" * 63 for number in range(3000)}
     assert len(seen(labels=many, annotations={**many, REFRESH: "x" * 100_000}).model_dump_json()) < 40_000
 
 
-def test_a_long_request_for_a_refresh_counts_to_its_end() -> None:
+def test_long_refresh_annotations_that_differ_at_the_end_stay_distinct() -> None:
     one, other = (seen(annotations={REFRESH: "x" * 1000 + end}).refresh for end in "ab")
     assert one != other
     assert seen(annotations={REFRESH: "1700000000"}).refresh == "1700000000"

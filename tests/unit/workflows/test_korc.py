@@ -61,7 +61,9 @@ UNSEEN = "role assignment succeeded but could not be found in OpenStack"
         ((), False),
     ],
 )
-def test_available_is_true_at_the_declared_generation(conditions: tuple[dict[str, Any], ...], expected: bool) -> None:
+def test_child_is_up_to_date_only_if_available_at_its_current_generation(
+    conditions: tuple[dict[str, Any], ...], expected: bool
+) -> None:
     assert up_to_date(korc(*conditions)) is expected
 
 
@@ -81,7 +83,7 @@ def test_available_is_true_at_the_declared_generation(conditions: tuple[dict[str
         ((), None),
     ],
 )
-def test_terminal_is_a_reason_at_the_declared_generation(
+def test_terminal_error_counts_only_at_the_current_generation(
     conditions: tuple[dict[str, Any], ...], expected: str | None
 ) -> None:
     assert terminal_error(korc(*conditions)) == expected
@@ -110,7 +112,7 @@ def test_terminal_is_a_reason_at_the_declared_generation(
         ((), Probe.PENDING),
     ],
 )
-def test_a_probe_is_pending_absent_or_resolved(conditions: tuple[dict[str, Any], ...], expected: Probe) -> None:
+def test_probe_state_is_read_from_its_conditions(conditions: tuple[dict[str, Any], ...], expected: Probe) -> None:
     assert read_probe(korc(*conditions)) is expected
 
 
@@ -139,13 +141,13 @@ def test_an_import_stalls_after_two_minutes(status: str, message: str, age: int,
 
 
 @pytest.mark.row("K01")
-def test_nothing_stalls_that_says_nothing() -> None:
+def test_import_without_a_timed_condition_never_counts_as_stalled() -> None:
     assert not stalled(korc(), NOW)
     silent = {"type": "Available", "status": "False", "message": PENDING}
     assert not stalled(korc(silent), NOW), "without a time there is no age"
 
 
-def test_the_last_words_are_those_of_progress_first() -> None:
+def test_message_of_progressing_is_preferred_to_that_of_available() -> None:
     two = (condition("Available", "False", "", "second"), condition("Progressing", "True", "", "first"))
     assert latest_message(korc(*two)) == "first"
     assert latest_message(korc(two[0])) == "second"
@@ -169,14 +171,14 @@ CLASSES = [
 
 @pytest.mark.row("K02")
 @pytest.mark.parametrize(("message", "reason"), CLASSES)
-def test_each_signal_has_its_class(message: str, reason: str) -> None:
+def test_each_known_error_text_maps_to_its_reason(message: str, reason: str) -> None:
     assert classify(message) == reason
     assert classify(f"before: {message}, after") == reason
 
 
 @pytest.mark.row("K02")
 @pytest.mark.parametrize("upper", range(len(CLASSES)))
-def test_of_two_signals_the_upper_row_wins(upper: int) -> None:
+def test_earlier_class_wins_if_a_message_matches_two(upper: int) -> None:
     for lower in range(upper + 1, len(CLASSES)):
         assert classify(f"{CLASSES[lower][0]} {CLASSES[upper][0]}") == CLASSES[upper][1]
         assert classify(f"{CLASSES[upper][0]} {CLASSES[lower][0]}") == CLASSES[upper][1]
@@ -196,20 +198,20 @@ def test_of_two_signals_the_upper_row_wins(upper: int) -> None:
         "40 1",
     ],
 )
-def test_other_words_have_no_class(message: str) -> None:
+def test_unknown_error_text_has_no_reason(message: str) -> None:
     assert classify(message) is None
 
 
 @pytest.mark.row("K02")
 @pytest.mark.parametrize(("message", "reason"), CLASSES[1:])
-def test_the_text_is_relayed_verbatim_after_the_url(message: str, reason: str) -> None:
+def test_classified_message_is_the_url_followed_by_korcs_text(message: str, reason: str) -> None:
     text = f'  {message}\n\twith "quotes" and ünïcode  '
     child = korc(condition("Progressing", "True", "TransientError", text))
     assert classify_wait(plane(external=URL), (child,)) == (reason, f"{URL}: {text}")
 
 
 @pytest.mark.row("K02")
-def test_a_mismatch_names_interface_region_and_their_fields() -> None:
+def test_catalog_mismatch_message_names_interface_region_and_their_fields() -> None:
     child = korc(condition("Progressing", "True", "TransientError", CLASSES[0][0]))
     found = classify_wait(plane(external=URL), (child,))
     assert found is not None
@@ -221,7 +223,7 @@ def test_a_mismatch_names_interface_region_and_their_fields() -> None:
 
 
 @pytest.mark.row("K02")
-def test_the_first_object_wins_then_its_first_condition() -> None:
+def test_first_classifiable_object_and_condition_decide_the_reason() -> None:
     refused = condition("Progressing", "True", "TransientError", "connection refused")
     denied = condition("Available", "False", "TransientError", "but got 401")
     quiet = korc(condition("Progressing", "True", "Progressing", "Waiting for Domain/x to be ready"))
@@ -236,7 +238,7 @@ def test_the_first_object_wins_then_its_first_condition() -> None:
 
 
 @pytest.mark.row("K02")
-def test_an_object_that_is_up_to_date_is_passed_over() -> None:
+def test_up_to_date_child_is_not_classified() -> None:
     """One that is Available for an older generation, or while a change of it fails, is not up to date."""
     assert classify_wait(plane(external=URL), (korc(AVAILABLE, SUCCESS),)) is None
     failing = condition("Progressing", "True", "TransientError", "connection refused")
@@ -278,7 +280,7 @@ def test_nothing_is_classified_on_a_managed_plane() -> None:
         ((), False),
     ],
 )
-def test_a_transport_latch_is_whatever_is_no_answer_of_keystones(
+def test_latch_counts_as_a_transport_error_unless_keystone_itself_answered(
     conditions: tuple[dict[str, Any], ...], expected: bool
 ) -> None:
     assert transport_latched(korc(*conditions)) is expected
@@ -293,7 +295,7 @@ def stamped(text: str) -> Any:
     return korc(*stopped(), annotations={UNLATCHED_AT: text})
 
 
-def test_a_latch_is_cleared_after_a_pause_of_its_own() -> None:
+def test_latch_is_due_after_30_seconds_plus_the_childs_offset() -> None:
     """30 s and the child's offset, which is some seconds here, so that the test would notice its absence."""
     pause = 30 + offset_of("0c7f6f0e-5d0b-4a53-8bd8-1a0e1a1b2c3d")
     assert 31 < pause < 59
@@ -315,16 +317,16 @@ def test_a_latch_is_cleared_after_a_pause_of_its_own() -> None:
         "2099-01-01T00:00:00Z",
     ],
 )
-def test_a_stamp_that_cannot_be_counted_from_makes_it_due(text: str) -> None:
+def test_missing_invalid_or_future_unlatch_time_makes_clearing_due(text: str) -> None:
     """Absent, unparsable (RFC 3339 has a zone), or in the future."""
     assert unlatch_due(stamped(text), Seen(now=NOW))
 
 
-def test_a_child_without_a_stamp_is_due() -> None:
+def test_child_that_was_never_unlatched_is_due() -> None:
     assert unlatch_due(korc(*stopped()), Seen(now=NOW))
 
 
-def test_the_pause_is_the_childs_own() -> None:
+def test_unlatch_pause_differs_per_child() -> None:
     for uid in ("a", "b", "c"):
         pause = 30 + offset_of(uid)
         for age, due in ((pause - 0.1, False), (pause + 0.1, True)):
@@ -334,7 +336,7 @@ def test_the_pause_is_the_childs_own() -> None:
     assert len({round(offset_of(uid)) for uid in ("a", "b", "c")}) == 3
 
 
-def test_clearings_are_counted_until_hours_pass_without_one() -> None:
+def test_unlatch_count_resets_after_hours_without_one() -> None:
     for age, before, after in ((60, "2", "3"), (7300, "250", "251"), (4 * 3600, "2", "1"), (60, "many", "2")):
         marks = {UNLATCHED_AT: (NOW - timedelta(seconds=age)).isoformat(), CLEARINGS.count_key: before}
         assert CLEARINGS.with_another(korc(annotations=marks), NOW)[CLEARINGS.count_key] == after
@@ -344,7 +346,7 @@ def test_clearings_are_counted_until_hours_pass_without_one() -> None:
     }
 
 
-def test_when_it_was_latched() -> None:
+def test_latched_since_returns_the_conditions_transition_time() -> None:
     since = NOW - timedelta(minutes=7)
     assert reported_at(korc(*stopped(since=since))) == since
     assert reported_at(korc()) is None

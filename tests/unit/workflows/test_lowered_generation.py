@@ -19,7 +19,7 @@ from workflows.reconcile.observed import reference
 
 
 @pytest.mark.parametrize("when", ["during the rotation", "after it", "with the status lost"])
-def test_a_credential_keeps_its_generation_and_counts_on(when: str) -> None:
+def test_credential_keeps_its_generation_and_rotates_onward_from_it(when: str) -> None:
     story = Story()
     story.raise_by(4)
     story.reconcile() if when == "during the rotation" else story.settle()
@@ -34,7 +34,7 @@ def test_a_credential_keeps_its_generation_and_counts_on(when: str) -> None:
 
 
 @pytest.mark.parametrize("lost", ["nothing", "status", "user"])
-def test_a_password_keeps_its_generation(lost: str) -> None:
+def test_password_keeps_its_generation_when_the_declared_one_is_lowered(lost: str) -> None:
     live, made = Live(), children(USER)
     secret = made.name(f"{passwords.STEM}5")
     live.put(passwords.secret(made, 5), data={"password": "p"})

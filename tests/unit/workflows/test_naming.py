@@ -28,7 +28,7 @@ def test_the_prefix_is_name_hash_and_segment() -> None:
     assert child_prefix(order("a.b-c"), "user") == f"a.b-c-{eight_hex('', 'team-a', 'a.b-c')}-user-"
 
 
-def test_the_children_of_a_project() -> None:
+def test_project_children_and_finalizer_have_the_expected_names() -> None:
     assert project_name(order()) == "reporting-fa5e0ba7-project-project"
     assert probe_name(order()) == "reporting-fa5e0ba7-project-project-probe"
     assert KIND.finalizer == "c5c3.io/keystoneproject-teardown"
@@ -39,7 +39,7 @@ def test_no_child_name_is_too_long_for_an_object() -> None:
     assert len(probe_name(longest)) <= 253
 
 
-def test_the_bodies_are_those_of_the_contract() -> None:
+def test_project_and_probe_manifests_have_the_expected_fields() -> None:
     labels = {
         "c5c3.io/keystoneproject-name": "reporting",
         "c5c3.io/keystoneproject-namespace": "team-a",
@@ -71,7 +71,7 @@ def test_the_cluster_label_is_there_even_when_it_is_empty() -> None:
     assert ownership_labels(order(cluster="edge-1"))["c5c3.io/keystoneproject-cluster"] == "edge-1"
 
 
-def test_the_workflow_id_is_typed_by_people() -> None:
+def test_workflow_id_is_readable_and_parses_back() -> None:
     assert order().workflow_id == "KeystoneProject:team-a/reporting"
     assert order(cluster="edge-1").workflow_id == "KeystoneProject:team-a/reporting@edge-1"
     for ref in (order("a.b"), order("a.b", cluster="edge.example.org")):
@@ -79,7 +79,7 @@ def test_the_workflow_id_is_typed_by_people() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "KeystoneProject", "KeystoneProject:team-a", "team-a/reporting", "K:/x", "K:x/"])
-def test_what_is_no_workflow_id_is_refused_with_its_form(text: str) -> None:
+def test_invalid_workflow_id_is_refused_with_the_expected_format(text: str) -> None:
     with pytest.raises(ValueError, match=r"KIND:NAMESPACE/NAME\[@CLUSTER\]"):
         OrderRef.parse(text)
 
@@ -106,7 +106,7 @@ COMPOSED, DECOMPOSED = unicodedata.normalize("NFC", "glancé"), unicodedata.norm
         ("admin  ", "admin"),
     ],
 )
-def test_keystone_takes_them_for_the_same_name(name: str, other: str) -> None:
+def test_names_that_keystone_considers_equal_have_the_same_key(name: str, other: str) -> None:
     assert COMPOSED != DECOMPOSED
     assert keystone_name_key(name) == keystone_name_key(other)
 
@@ -123,11 +123,11 @@ def test_keystone_takes_them_for_the_same_name(name: str, other: str) -> None:
         ("admin\t", "admin"),
     ],
 )
-def test_keystone_tells_them_apart(name: str, other: str) -> None:
+def test_names_that_keystone_distinguishes_have_different_keys(name: str, other: str) -> None:
     assert keystone_name_key(name) != keystone_name_key(other)
 
 
-def test_a_claim_is_one_per_identity() -> None:
+def test_claim_name_is_unique_per_keystone_identity() -> None:
     """Two orders claim the same Lease exactly if they would create the same row."""
     claim = claim_name("openstack/cp", "Project", "Default", "Billing")
     assert claim == claim_name("openstack/cp", "Project", "default", "bílling")

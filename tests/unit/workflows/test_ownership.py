@@ -41,13 +41,13 @@ def test_an_object_is_ours_by_its_controller_reference() -> None:
     assert not nobodys.own(meta({}, owner="uid-1"))
 
 
-def test_a_same_named_order_elsewhere_owns_other_things() -> None:
+def test_same_named_order_elsewhere_does_not_own_our_objects() -> None:
     for other in (order(cluster="edge-1"), order(namespace="team-b"), order("reporting2")):
         assert not MARKS.own(meta(ownership_labels(other)))
         assert not replace(MARKS, labels=ownership_labels(other)).own(meta(OURS))
 
 
-def test_a_delivered_secret_out_of_a_backup_is_ours_by_its_labels() -> None:
+def test_restored_delivered_secret_is_ours_by_its_labels() -> None:
     """A restored object has no owner references. An object with another controller is foreign."""
     beside = {key: value for key, value in OURS.items() if not key.endswith("-cluster")}
     marks = replace(MARKS, beside=beside, also=((SECRET, "reporting-credentials"),))
@@ -57,7 +57,7 @@ def test_a_delivered_secret_out_of_a_backup_is_ours_by_its_labels() -> None:
     assert not marks.own(meta({}, "reporting-credentials"))
 
 
-def test_what_lost_the_orders_reference_to_the_garbage_collector_is_still_ours() -> None:
+def test_object_left_with_only_its_namespace_as_owner_is_still_ours() -> None:
     """What CobaltCore made has no labels, and only the namespace is left as its owner."""
     left = Meta(name=f"{PREFIX}backup", owner_references=({"kind": "Namespace", "uid": "n"},))
     assert MARKS.own(left)
@@ -74,7 +74,7 @@ def test_the_namespace_is_an_owner_too_if_it_is_known() -> None:
     assert owners("KeystoneService", "team-a", "images", "u-1", "") == [order]
 
 
-def test_a_sweep_wants_the_name_too() -> None:
+def test_sweep_requires_a_matching_name_as_well_as_labels() -> None:
     assert MARKS.sweeps(KORC_PROJECT, meta(OURS))
     assert MARKS.sweeps(EXTERNAL_SECRET, meta(OURS, "reporting-credentials"))
     assert not MARKS.sweeps(SECRET, meta(OURS, "reporting-credentials"))
@@ -106,7 +106,7 @@ WANTED: dict[str, Any] = {"metadata": {"labels": {"a": "1"}}, "spec": {"ref": {"
         ({}, False),
     ],
 )
-def test_whether_an_apply_would_change_nothing(live: dict[str, Any], expected: bool) -> None:
+def test_includes_is_true_only_if_an_apply_would_change_nothing(live: dict[str, Any], expected: bool) -> None:
     assert includes(live, WANTED) is expected
 
 
@@ -121,11 +121,11 @@ def test_whether_an_apply_would_change_nothing(live: dict[str, Any], expected: b
         ({"name": "1h0m0s"}, {"name": "1h"}, False),
     ],
 )
-def test_a_length_of_time_says_the_same_however_it_is_written(live: Any, wanted: Any, same: bool) -> None:
+def test_equal_durations_match_however_they_are_written(live: Any, wanted: Any, same: bool) -> None:
     assert includes({"spec": live}, {"spec": wanted}) is same
 
 
-def test_the_projects_name_is_the_declared_one_or_the_orders_own() -> None:
+def test_project_name_defaults_to_the_orders_name() -> None:
     reference = {"controlPlaneRef": {"name": "cp"}}
     assert KeystoneProjectSpec.model_validate(reference).effective_name("reporting") == "reporting"
     assert KeystoneProjectSpec.model_validate({**reference, "projectName": ""}).effective_name("a.b") == "a.b"

@@ -86,7 +86,7 @@ def test_a_project_is_created_with_a_tag_of_its_order() -> None:
 
 
 @pytest.mark.parametrize("tag", [None, TAG, "c5c3-order-of-before-the-restore", "finance"])
-def test_the_tags_of_a_stored_project_count_as_declared(tag: str | None) -> None:
+def test_existing_project_keeps_its_stored_tags(tag: str | None) -> None:
     there = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1")
     assert decided(there, known="p-1").verdict.reason == "ProjectProvisioned"
     assert decided(there, known="p-1").writes == ()
@@ -96,12 +96,12 @@ def test_the_tags_of_a_stored_project_count_as_declared(tag: str | None) -> None
     assert update.body["spec"]["resource"].get("tags") == ([tag] if tag else None)
 
 
-def test_a_tagged_project_that_k_orc_makes_anew_is_the_orders() -> None:
+def test_tagged_project_that_korc_recreated_is_accepted_with_its_new_id() -> None:
     decision = decided(tagged(AVAILABLE, SUCCESS, id_="p-2"), known="p-1")
     assert (decision.verdict.reason, decision.fields["projectID"]) == ("ProjectProvisioned", "p-2")
 
 
-def test_a_project_that_was_taken_over_for_one_that_vanished_is_left_alone() -> None:
+def test_foreign_project_that_korc_adopted_after_ours_vanished_is_left_alone() -> None:
     theirs = tagged(AVAILABLE, SUCCESS, tag=None, id_="p-2")
     decision = decided(theirs, known="p-1")
     assert decision.verdict.reason == "ProjectCollision"
@@ -124,7 +124,7 @@ def test_a_name_that_keystone_refuses_is_a_collision_once_the_probe_has_found_it
     assert acts(decided(refused, asked(*ABSENT))) == [(Act.UNLATCH, PROJECT)], "it is free again"
 
 
-def test_a_collision_says_that_what_the_order_had_made_is_gone() -> None:
+def test_collision_message_mentions_that_the_orders_own_project_is_gone() -> None:
     found = asked(AVAILABLE, id_="theirs")
     assert "The order's own, p-1, is gone" in decided(found, known="p-1").verdict.message
     assert "An earlier order of this name" in decided(found).verdict.message
@@ -174,7 +174,7 @@ def unnamed(body: Body) -> Body:
     return {**body, "spec": {**body["spec"], "resource": resource}}
 
 
-def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free() -> None:
+def test_service_gets_its_real_name_once_it_exists_and_the_name_is_free() -> None:
     live, service = Live(), manifests.entry(Live().reg, CATALOG).service
     live.claims[manifests.entry(live.reg, CATALOG).claim] = live.me
     live.put(manifests.entry(live.reg, CATALOG).probe, *ABSENT)
@@ -231,7 +231,7 @@ def put_user(live: Live, *conditions: dict[str, Any], named: bool = True, called
     live.put(body if named else unnamed(body), *(conditions or DONE), resource=applied, **more)
 
 
-def test_a_user_gets_its_name_once_it_exists_and_is_ready_once_keystone_has_it() -> None:
+def test_user_gets_its_real_name_once_it_exists_and_is_ready_after_the_rename() -> None:
     live = with_project_and_password()
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
     live.put(manifests.user_probe(live.reg, ACCOUNT), *ABSENT)
@@ -248,7 +248,7 @@ def test_a_user_gets_its_name_once_it_exists_and_is_ready_once_keystone_has_it()
     assert account_of(live).verdict.reason == "AccountProvisioned"
 
 
-def test_a_user_whose_name_was_taken_meanwhile_goes_and_the_order_collides() -> None:
+def test_user_whose_name_was_taken_meanwhile_is_deleted_and_the_order_collides() -> None:
     live = with_project_and_password()
     refused = (AVAILABLE, stopped(CONFLICT)[0])
     put_user(live, *refused, called="c5c3-new-former-uid", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
@@ -269,7 +269,7 @@ def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
     assert not {write.kind for write in decision.writes} & {"Role", "RoleAssignment"}
 
 
-def test_an_order_that_adopts_has_the_name_from_the_beginning_and_tries_a_conflict_again() -> None:
+def test_adopting_order_uses_the_real_name_at_once_and_retries_a_conflict() -> None:
     """K-ORC could not list while Keystone was down, so it tried to create the resource instead of adopting it."""
     live = with_project_and_password(**{MAYBE_RECORDED: "true"})
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me

@@ -36,7 +36,7 @@ def after(seconds):
         pytest.param(READY, {"pause": 5}, NextWait(5, is_backoff=True), id="a failure"),
     ],
 )
-def test_the_wait_after_a_reconciliation(result, circumstances, wait):
+def test_next_wait_follows_from_the_reconciliations_result(result, circumstances, wait):
     assert next_wait(result, Backoff(), NOW, **circumstances)[0] == wait
 
 
@@ -67,7 +67,7 @@ def test_polls_without_progress_become_rarer_until_the_reason_changes():
     assert next_wait(waiting(reason="Other"), backoff, after(1300), woken=Woken.POLL)[0].every == 10
 
 
-def test_the_grace_period_has_room_only_for_attempts_that_end_within_it():
+def test_retry_within_the_grace_period_is_allowed_only_if_it_ends_in_time():
     backoff = Backoff().with_grace(NOW, ()).with_grace(after(20), ())
     assert backoff.allows_retry(after(20), timedelta(seconds=3))
     assert not backoff.allows_retry(after(20), timedelta(seconds=4))

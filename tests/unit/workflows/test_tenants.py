@@ -67,7 +67,7 @@ def plane_with(**spec: Any) -> ControlPlane:
 
 @pytest.mark.row("U02", "R19", "AC02")
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
-def test_names_labels_and_bodies(cluster: str) -> None:
+def test_children_have_the_expected_names_labels_and_bodies(cluster: str) -> None:
     def name(kind: str, suffix: str) -> str:
         return prefix(inputs(kind, cluster).ref) + suffix
 
@@ -121,7 +121,7 @@ def test_names_labels_and_bodies(cluster: str) -> None:
 
 @pytest.mark.row("U02", "AC02")
 @pytest.mark.parametrize("spec", [{}, {"passwordGeneration": 0, "credentialGeneration": 0, "rotation": {}}])
-def test_defaults_are_resolved_on_reading(spec: Body) -> None:
+def test_omitted_spec_fields_get_their_defaults(spec: Body) -> None:
     one = KeystoneUserSpec.model_validate({**MINIMAL, **spec})
     assert (one.effective_name("shop"), one.password_generation, one.rotation.interval) == ("shop", 1, 720 * HOUR)
     other = KeystoneApplicationCredentialSpec.model_validate({**MINIMAL, **spec})
@@ -129,7 +129,7 @@ def test_defaults_are_resolved_on_reading(spec: Body) -> None:
 
 
 @pytest.mark.row("U02", "AC02")
-def test_documents_have_fixed_bytes() -> None:
+def test_login_documents_have_exactly_the_expected_bytes() -> None:
     login = (clouds.Cloud.of(plane()), "owner", "Default", "p")
     assert clouds.password_login(*login) == given.login(
         "openstack", username="owner", password="p", user_domain_name="Default"
@@ -143,7 +143,7 @@ def test_documents_have_fixed_bytes() -> None:
 @pytest.mark.parametrize(
     "text", ['"\n    verify: false', "a\\", "no", "007", "*a #b: {", "\0\t\r\x7f\x85 \u2028 \ufeff", "é😀"]
 )
-def test_no_name_escapes_its_quoting(text: str) -> None:
+def test_special_characters_in_names_survive_in_clouds_yaml(text: str) -> None:
     odd = clouds.Cloud(name=text, auth_url=text, region=text, interface="public")
     for values in (
         clouds.password_login(odd, text, text, text, text),
@@ -175,7 +175,7 @@ def test_the_auth_url_depends_on_the_cluster(keystone: Body, at_home: str, on_ed
 
 
 @pytest.mark.row("U20")
-def test_an_unpublished_keystone_names_both_fields() -> None:
+def test_message_for_an_unpublished_keystone_names_both_plane_fields() -> None:
     message = not_published("openstack/cp", inputs(USER, "edge-1").ref.location)
     for part in (
         "spec.services.keystone.publicEndpoint",
@@ -222,7 +222,7 @@ def test_only_the_orders_own_entry_admits_a_role(cluster: str, elsewhere: str, r
         (1, None, None, 4, 720),
     ],
 )
-def test_the_password_after_generation_4(
+def test_next_password_generation_follows_the_spec_and_the_schedule(
     declared: int, interval: str | None, age: int | None, wanted: int, hours_left: int | None
 ) -> None:
     order = inputs(USER, passwordGeneration=declared, rotation={"interval": interval} if interval else {})
@@ -245,7 +245,7 @@ def test_first_rotations_of_existing_accounts_are_spread_over_one_interval() -> 
     assert {start and (NOW - start) // HOUR for start in starts} == set(range(10))
 
 
-def test_durations_are_read_as_go_reads_them() -> None:
+def test_durations_are_parsed_as_in_go() -> None:
     nanoseconds = {
         "ns": 1,
         "us": 10**3,
@@ -271,6 +271,6 @@ def test_durations_are_read_as_go_reads_them() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "h", ".h", "1h ", "1H", "1e3s", "1h-1m", "1h30"])
-def test_other_text_is_no_duration(text: str) -> None:
+def test_invalid_duration_is_refused(text: str) -> None:
     with pytest.raises(ValidationError):
         Schedule.model_validate({"interval": text})

@@ -79,7 +79,7 @@ def test_names_labels_and_keys_follow_from_the_order():
         *((FAR, each, "DeliveryError") for each in ("bus:99999", "bus", "::1:5672", "amqp://bus:5672")),
     ],
 )
-def test_the_address_is_one_that_the_orders_cluster_reaches(order, endpoint, expected):
+def test_delivered_address_is_reachable_from_the_orders_cluster(order, endpoint, expected):
     found = delivery.address(order, plane(endpoint), bus()) or delivery.no_address(order, plane(endpoint), bus())
     assert getattr(found, "reason", str(found)) == expected
 
@@ -99,7 +99,7 @@ def test_the_address_is_one_that_the_orders_cluster_reaches(order, endpoint, exp
         (bus({"rabbitmq.com/operator-connection-uri": "mq.example.org:80/"}), "http://mq.example.org:80"),
     ],
 )
-def test_the_management_address(cluster, url):
+def test_management_url_is_derived_from_the_rabbitmq_cluster(cluster, url):
     assert cluster.management_url == url
 
 
@@ -118,7 +118,7 @@ def test_the_management_address(cluster, url):
         (bus(host="::1", port="1"), "[::1]:1"),
     ],
 )
-def test_the_address_on_the_management_cluster(cluster, address):
+def test_in_cluster_address_is_derived_from_the_rabbitmq_cluster(cluster, address):
     assert str(cluster.address) == address
 
 
@@ -133,7 +133,7 @@ def test_the_address_on_the_management_cluster(cluster, address):
         (FAR, "bus:31000", ONLY, True),
     ],
 )
-def test_an_address_has_tls_by_its_port_or_by_the_listeners(order, endpoint, tls, expected):
+def test_tls_is_decided_by_the_port_or_the_brokers_listeners(order, endpoint, tls, expected):
     assert delivery.has_tls(order, plane(endpoint), bus(tls=tls)) == expected
 
 
@@ -141,7 +141,7 @@ def test_an_address_has_tls_by_its_port_or_by_the_listeners(order, endpoint, tls
     ("host", "expected"),
     [("MQ.example.org", True), ("a.edge.org", True), ("a.b.edge.org", False), ("0::1", True), ("127.0.0.1", False)],
 )
-def test_the_hosts_for_which_a_certificate_is_valid(host, expected):
+def test_certificate_validity_is_checked_against_host_names_and_wildcards(host, expected):
     assert bus(names=("mq.example.org", "*.edge.org", "::1", "*.0.0.1")).is_valid_for(host) == expected
 
 
@@ -183,7 +183,7 @@ def users(made, *, declared=1, age=1, grace=None, interval="720h", others=(), lo
         *((users([2], lost=[(kind, 2)]), 3) for kind in (SECRET, BROKER_USER, BROKER_PERMISSION)),
     ],
 )
-def test_the_generation_to_work_towards(situation, wanted):
+def test_wanted_generation_follows_from_each_situation(situation, wanted):
     assert situation.wanted == wanted
 
 

@@ -23,7 +23,7 @@ def is_woken(children, *conditions, resync=False, **meta):
 
 
 @pytest.mark.parametrize("children", [USERS, DATABASES, FETCHES], ids=lambda each: each.resource.kind)
-def test_a_lasting_failure_or_deletion_is_woken_once_in_each_pause(children):
+def test_child_stuck_in_failure_or_deletion_is_woken_once_per_pause(children):
     failing = condition("Ready", "False", since=LONG_AGO)
     assert is_woken(children, failing)
     assert is_woken(children, deletionTimestamp=rfc3339(LONG_AGO))

@@ -108,7 +108,7 @@ def whole(live: Live, over: Account = CREATED, **user: Any) -> None:
 @pytest.mark.parametrize("adopt", [False, True])
 @pytest.mark.parametrize("name", ["admin", "ADMIN", "Ádmin", "A\u0301dmin", "admın"])
 @pytest.mark.parametrize("domain", ["", "default", "Défault"])
-def test_the_planes_admin_is_refused_in_any_spelling_whatever_adopt_says(name: str, domain: str, adopt: bool) -> None:
+def test_planes_admin_is_refused_in_any_spelling_even_with_adopt(name: str, domain: str, adopt: bool) -> None:
     reg, user = Live().reg, account(userName=name, domainName=domain, adopt=adopt)
     assert names_admin(reg, user)
     found = admin_refusal(reg, user, may_own=False)
@@ -125,12 +125,12 @@ def test_the_planes_admin_is_refused_in_any_spelling_whatever_adopt_says(name: s
 
 @pytest.mark.row("A05")
 @pytest.mark.parametrize(("name", "domain"), [("admin", "Other"), ("admin2", ""), ("administrator", "Default")])
-def test_the_admins_name_elsewhere_and_its_neighbours_are_admitted(name: str, domain: str) -> None:
+def test_admins_name_in_another_domain_and_similar_names_are_allowed(name: str, domain: str) -> None:
     assert not names_admin(Live().reg, account(userName=name, domainName=domain))
 
 
 @pytest.mark.row("A03")
-def test_the_refusal_follows_the_planes_own_names() -> None:
+def test_admin_refusal_uses_the_planes_configured_user_and_domain() -> None:
     over = Live(plane(userName="Root", domainName="Ops")).reg
     assert names_admin(over, account(userName="root"))
     assert names_admin(over, account(userName="root", domainName="ops"))
@@ -139,7 +139,7 @@ def test_the_refusal_follows_the_planes_own_names() -> None:
 
 
 @pytest.mark.row("A04")
-def test_the_remedy_never_is_a_deletion_that_could_take_the_admin_along() -> None:
+def test_admin_refusal_does_not_suggest_deleting_an_order_that_may_own_the_admin() -> None:
     live, user = Live(), account(userName="admin")
     owned, free = (admin_refusal(live.reg, user, may_own=may_own) for may_own in (True, False))
     assert "identity of its own" in owned.verdict.message
@@ -153,7 +153,7 @@ OTHER = account(create=True, domainName="Other")
 
 
 @pytest.mark.row("A07")
-def test_a_domain_of_its_own_is_imported_beside_the_probes() -> None:
+def test_domain_other_than_the_planes_is_imported_along_with_the_probes() -> None:
     live = Live()
     says(
         decided(live, OTHER),
@@ -163,7 +163,7 @@ def test_a_domain_of_its_own_is_imported_beside_the_probes() -> None:
     says(decided(Live()), "ProbingForCollision", (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE))
 
 
-def test_a_domain_that_nobody_finds_is_said_along_with_the_project() -> None:
+def test_missing_domain_is_named_in_the_projects_wait_message() -> None:
     live = Live()
     live.put(manifests.project_probe(live.reg, OTHER), WORKING)
     live.put(manifests.user_probe(live.reg, OTHER), WORKING)
@@ -182,7 +182,7 @@ def test_a_domain_that_nobody_finds_is_said_along_with_the_project() -> None:
 
 
 @pytest.mark.row("S12")
-def test_nothing_is_made_in_a_strangers_domain() -> None:
+def test_foreign_domain_object_blocks_the_account() -> None:
     live = Live()
     imported = manifests.domain(live.reg, OTHER)
     assert imported is not None
@@ -218,13 +218,13 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
 # -- project ----------------------------------------------------------------------------------------------------
 
 
-def test_a_referenced_project_is_imported_without_a_probe_and_the_user_asked_about() -> None:
+def test_referenced_project_is_imported_without_a_probe_and_the_user_is_probed() -> None:
     live = Live()
     says(decided(live, account()), "ProbingForCollision", (Act.APPLY, PROJECT), (Act.CREATE, USER_PROBE))
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
-def test_a_project_that_exists_is_a_collision_that_points_at_referencing_it(
+def test_existing_project_is_a_collision_that_suggests_referencing_it(
     conditions: tuple[dict[str, Any], ...],
 ) -> None:
     live = Live()
@@ -238,7 +238,7 @@ def test_a_project_that_exists_is_a_collision_that_points_at_referencing_it(
     says(decided(live, account(create=True, adopt=True)), "ServiceAccountCollision")
 
 
-def test_no_user_is_made_before_its_projects_gate_is_passed() -> None:
+def test_user_is_not_created_before_its_project_has_passed_the_probe_and_claim() -> None:
     live = Live()
     live.put(manifests.project_probe(live.reg, CREATED), WORKING)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
@@ -253,7 +253,7 @@ def test_no_user_is_made_before_its_projects_gate_is_passed() -> None:
     )  # fmt: skip
 
 
-def test_claims_of_project_and_user_are_told_apart_by_their_label() -> None:
+def test_project_and_user_claims_have_different_labels() -> None:
     live = Live()
     live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
@@ -267,7 +267,7 @@ def test_claims_of_project_and_user_are_told_apart_by_their_label() -> None:
         live.claims[name] = live.me
 
 
-def test_who_lost_the_project_claims_no_user() -> None:
+def test_order_that_lost_the_project_claim_does_not_claim_the_user() -> None:
     live = Live()
     live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
@@ -275,7 +275,7 @@ def test_who_lost_the_project_claims_no_user() -> None:
     says(decided(live), "ServiceAccountCollision")
 
 
-def test_a_password_made_before_the_order_was_to_adopt_is_made_anew() -> None:
+def test_password_created_before_adopt_was_set_is_rewritten_with_the_adoption_annotation() -> None:
     """K-ORC only records an adopted user's first password, so that password must be marked."""
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
@@ -287,7 +287,7 @@ def test_a_password_made_before_the_order_was_to_adopt_is_made_anew() -> None:
     assert write.body["metadata"]["annotations"] == {MAYBE_RECORDED: "true"}
 
 
-def test_no_password_follows_while_a_role_blocks() -> None:
+def test_rotation_waits_while_a_role_is_missing() -> None:
     """It could not be published, and Keystone would refuse the one that the service has."""
     live = Live()
     over = account("reader", create=True)
@@ -302,7 +302,7 @@ def test_no_password_follows_while_a_role_blocks() -> None:
 # -- user and password ------------------------------------------------------------------------------------------
 
 
-def test_a_user_that_exists_is_a_collision_that_points_at_adopt_or_removal() -> None:
+def test_existing_user_is_a_collision_that_suggests_adopt_or_removal() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     live.put(manifests.user_probe(live.reg, CREATED), *DONE)
@@ -311,7 +311,7 @@ def test_a_user_that_exists_is_a_collision_that_points_at_adopt_or_removal() -> 
     assert "remove the block" in message
 
 
-def test_the_password_is_there_before_the_user_that_refers_to_it() -> None:
+def test_password_secret_is_created_before_the_user_that_refers_to_it() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), WORKING)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
@@ -330,7 +330,7 @@ def test_the_password_is_there_before_the_user_that_refers_to_it() -> None:
     assert second.fields["account"] == {"secretName": "images-credentials", "userID": "", "projectID": "project-0"}
 
 
-def test_a_project_is_made_once_the_accounts_own_domain_is_there() -> None:
+def test_project_is_created_only_once_the_accounts_domain_is_available() -> None:
     over = account(domainName="tenants", create=True)
     live = Live()
     imported = manifests.domain(live.reg, over)
@@ -349,7 +349,7 @@ def test_a_project_is_made_once_the_accounts_own_domain_is_there() -> None:
 
 
 @pytest.mark.row("S12")
-def test_a_strangers_password_secret_is_refused() -> None:
+def test_a_foreign_password_secret_is_refused() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
@@ -358,7 +358,7 @@ def test_a_strangers_password_secret_is_refused() -> None:
     assert secret(1)[1] in says(decided(live), "ServiceAccountError")
 
 
-def test_an_account_that_is_done_wants_nothing() -> None:
+def test_provisioned_account_needs_no_writes() -> None:
     live, user = Live(), account("reader", "member", create=True)
     whole(live, user)
     decision = decided(live, user)
@@ -374,7 +374,7 @@ def test_an_account_that_is_done_wants_nothing() -> None:
     says(decided(live, user), "AccountProvisioned")
 
 
-def test_the_user_may_be_available_for_an_older_generation() -> None:
+def test_available_for_an_older_generation_suffices_for_the_user_but_not_the_project() -> None:
     live = Live()
     whole(live)
     put_user(live, condition("Available", "True", "Success", generation=2))
@@ -384,7 +384,7 @@ def test_the_user_may_be_available_for_an_older_generation() -> None:
 
 
 @pytest.mark.row("A12")
-def test_an_emptied_annotation_is_one_new_generation() -> None:
+def test_emptied_annotation_causes_exactly_one_new_generation() -> None:
     live = Live()
     whole(live, mark="")
     says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
@@ -408,7 +408,7 @@ def test_an_emptied_annotation_is_one_new_generation() -> None:
     assert done.fields["account"]["lastPasswordRotation"] == "2026-11-30T11:59:00Z"
 
 
-def test_a_rotation_during_a_rotation_goes_on_to_the_next() -> None:
+def test_request_during_a_rotation_starts_the_next_generation() -> None:
     live = Live()
     whole(live, generation=2, applied=1, mark="")
     put_secret(live, 1)
@@ -416,7 +416,7 @@ def test_a_rotation_during_a_rotation_goes_on_to_the_next() -> None:
 
 
 @pytest.mark.row("A13")
-def test_a_wrong_mark_is_no_rotation_and_a_missing_one_is_written() -> None:
+def test_wrong_generation_annotation_does_not_rotate_and_a_missing_one_is_written() -> None:
     live = Live()
     whole(live, mark="7")
     says(decided(live), "AccountProvisioned")
@@ -431,7 +431,7 @@ def test_a_wrong_mark_is_no_rotation_and_a_missing_one_is_written() -> None:
     assert decided(live).writes[0].body["metadata"]["annotations"] == {GENERATION: "7"}
 
 
-def test_a_generation_that_cannot_be_read_is_the_first() -> None:
+def test_unparsable_password_reference_counts_as_generation_one() -> None:
     live = Live()
     whole(live)
     body = manifests.user(live.reg, CREATED, 1, "1")
@@ -443,7 +443,7 @@ def test_a_generation_that_cannot_be_read_is_the_first() -> None:
 
 
 @pytest.mark.row("A11")
-def test_an_applied_password_that_is_nowhere_any_more_is_replaced_by_the_next() -> None:
+def test_lost_applied_password_triggers_the_next_generation() -> None:
     live = Live()
     whole(live)
     live.drop(delivery.password_secret(live.reg, 1))
@@ -451,7 +451,7 @@ def test_an_applied_password_that_is_nowhere_any_more_is_replaced_by_the_next() 
 
 
 @pytest.mark.row("S12", "A11")
-def test_a_tenants_secret_of_a_passwords_name_stands_for_no_password() -> None:
+def test_tenants_secret_named_like_a_password_is_ignored() -> None:
     """A tenant can create a Secret with that name and both labels in the order's namespace."""
     live = Live()
     whole(live)
@@ -465,7 +465,7 @@ def test_a_tenants_secret_of_a_passwords_name_stands_for_no_password() -> None:
 
 @pytest.mark.row("A11", "A21")
 @pytest.mark.parametrize("data", [{"password": ""}, {"password": "", "else": "x"}], ids=["emptied", "with-more"])
-def test_an_applied_password_that_was_emptied_is_replaced_by_the_next(data: dict[str, str]) -> None:
+def test_emptied_applied_password_triggers_the_next_generation(data: dict[str, str]) -> None:
     live = Live()
     whole(live)
     put_secret(live, 1, data=data)
@@ -475,7 +475,7 @@ def test_an_applied_password_that_was_emptied_is_replaced_by_the_next(data: dict
     says(decided(live), "AccountProvisioned")
 
 
-def test_a_password_that_was_emptied_before_it_was_applied_is_filled_as_it_was_read() -> None:
+def test_password_emptied_before_it_was_applied_is_refilled() -> None:
     live = Live()
     whole(live, applied=None)
     put_user(live, WORKING, applied=None, id_="")
@@ -485,7 +485,7 @@ def test_a_password_that_was_emptied_before_it_was_applied_is_filled_as_it_was_r
 
 
 @pytest.mark.parametrize("roles", [(), ("reader", "Member")])
-def test_a_korc_that_knows_no_assignments_serves_an_account_without_roles(roles: tuple[str, ...]) -> None:
+def test_korc_without_role_assignments_serves_only_accounts_without_roles(roles: tuple[str, ...]) -> None:
     live, user = Live(), account(*roles, create=True)
     whole(live, user)
     for role in roles:
@@ -499,7 +499,7 @@ def test_a_korc_that_knows_no_assignments_serves_an_account_without_roles(roles:
         assert part in message
 
 
-def test_a_password_that_was_lost_before_it_was_applied_is_made_anew() -> None:
+def test_password_lost_before_it_was_applied_is_recreated_in_the_same_generation() -> None:
     """K-ORC waits for the referenced Secret. Its password has not been used yet."""
     live = Live()
     whole(live, applied=None)
@@ -512,7 +512,7 @@ def test_a_password_that_was_lost_before_it_was_applied_is_made_anew() -> None:
 
 
 @pytest.mark.row("A11")
-def test_a_password_that_came_after_its_user_is_followed_by_the_next() -> None:
+def test_password_recreated_after_its_user_is_followed_by_another_generation() -> None:
     """After a restore without Secrets and status, K-ORC adopts the user and Keystone keeps the old password."""
     live = Live()
     whole(live, applied=None)
@@ -538,7 +538,7 @@ def first_password(live: Live, over: Account) -> None:
     live.put(made.body, data={"password": "the first"})
 
 
-def test_an_adopted_user_gets_a_second_password_once() -> None:
+def test_adopted_user_is_rotated_once_so_that_keystone_gets_the_password() -> None:
     """K-ORC records an adopted user's first password without sending it."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting, applied=None)
@@ -553,7 +553,7 @@ def test_an_adopted_user_gets_a_second_password_once() -> None:
     says(decided(live, adopting), "AccountProvisioned", (Act.DELETE, secret(1)))
 
 
-def test_an_account_that_was_not_taken_over_by_us_is_left_alone() -> None:
+def test_adopt_does_not_rotate_an_account_that_we_did_not_take_over() -> None:
     """Covers an account from CobaltCore and one that sets `adopt` later, even while it is blocked."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting)
@@ -561,7 +561,7 @@ def test_an_account_that_was_not_taken_over_by_us_is_left_alone() -> None:
 
 
 @pytest.mark.row("A19")
-def test_no_new_password_is_due_before_korc_has_reported_the_first() -> None:
+def test_rotation_waits_until_korc_has_reported_the_first_password() -> None:
     """K-ORC may only record the first password, so a rotation request waits for that report."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting, applied=None, mark="")
@@ -570,7 +570,7 @@ def test_no_new_password_is_due_before_korc_has_reported_the_first() -> None:
     says(decided(live, adopting), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
-def test_superseded_passwords_go_and_nothing_else_of_the_kind() -> None:
+def test_only_superseded_password_secrets_of_the_order_are_deleted() -> None:
     live = Live()
     whole(live, generation=3, applied=3)
     for old in (1, 2, 12):
@@ -590,7 +590,7 @@ def test_superseded_passwords_go_and_nothing_else_of_the_kind() -> None:
 
 
 @pytest.mark.row("S12")
-def test_a_strangers_user_is_refused_and_nothing_is_bound_to_it() -> None:
+def test_foreign_user_object_is_refused_and_gets_no_role() -> None:
     live, user = Live(), account("reader", create=True)
     live.put(manifests.project(live.reg, user), *DONE, id_="project-0")
     put_user(live, over=user, generation=4, applied=4, labels={})
@@ -604,7 +604,7 @@ def test_a_strangers_user_is_refused_and_nothing_is_bound_to_it() -> None:
     }
 
 
-def test_no_role_is_bound_while_a_latched_user_is_asked_about() -> None:
+def test_no_role_is_assigned_while_a_latched_user_is_probed() -> None:
     live, user = Live(), account("reader", create=True)
     live.put(manifests.project(live.reg, user), *DONE, id_="project-0")
     put_secret(live, 1)
@@ -617,7 +617,7 @@ def test_no_role_is_bound_while_a_latched_user_is_asked_about() -> None:
 
 
 @pytest.mark.row("A16")
-def test_terminal_errors_are_told_in_order_project_user_role() -> None:
+def test_terminal_errors_are_reported_in_the_order_project_user_role() -> None:
     live, user = Live(), account("reader", "member", create=True)
     whole(live, user)
     live.put(manifests.role_import(live.reg, "member"), *stopped(conflict("two of them")))
@@ -631,7 +631,7 @@ def test_terminal_errors_are_told_in_order_project_user_role() -> None:
     assert "quota" in says(decided(live, user), "ServiceAccountsFailed")
 
 
-def test_a_users_gate_comes_before_its_projects_error() -> None:
+def test_pending_user_probe_is_reported_before_a_project_error() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *stopped(conflict("quota")), id_="p")
     live.put(manifests.user_probe(live.reg, CREATED), WORKING)
@@ -653,7 +653,7 @@ def test_the_wait_names_the_project_then_the_user_then_the_password_then_the_rol
     assert PROJECT[1] in says(decided(live, user), "WaitingForServiceAccounts")
 
 
-def test_waits_on_an_external_plane_are_classified_project_before_user() -> None:
+def test_on_an_external_plane_the_projects_error_is_classified_before_the_users() -> None:
     live, user = Live(plane(external=URL)), account("reader", "member", create=True)
     whole(live, user)
     x509 = condition("Progressing", "True", "TransientError", "x509: unknown authority")
@@ -670,7 +670,7 @@ def test_waits_on_an_external_plane_are_classified_project_before_user() -> None
 
 
 @pytest.mark.row("A15", "S26")
-def test_roles_are_imported_and_assigned_and_one_that_is_long_missing_may_not_exist() -> None:
+def test_roles_are_imported_and_assigned_and_a_long_missing_role_is_reported() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, account(create=True))
     slug = f"reader-{eight_hex('reader')}"
@@ -693,14 +693,14 @@ def test_roles_are_imported_and_assigned_and_one_that_is_long_missing_may_not_ex
 
 
 @pytest.mark.row("S12")
-def test_a_strangers_assignment_is_refused() -> None:
+def test_a_foreign_assignment_is_refused() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     live.put(manifests.assignment(live.reg, "reader"), *DONE, labels={})
     assert "was not created by this order" in says(decided(live, user), "ServiceAccountError")
 
 
-def test_an_assignment_that_k_orc_has_made_and_not_found_is_looked_for_again() -> None:
+def test_assignment_that_korc_created_but_could_not_find_is_unlatched() -> None:
     """K-ORC's list after the PUT failed. No probe is needed, because the assignment can only be ours."""
     live, user = Live(), account("reader", create=True)
     whole(live, user)
@@ -721,7 +721,7 @@ def test_an_assignment_that_k_orc_has_made_and_not_found_is_looked_for_again() -
     [("userID", USER), ("projectID", PROJECT), ("roleID", ("Role", f"{P}role-reader-{eight_hex('reader')}"))],
 )
 @pytest.mark.parametrize("create", [True, False])
-def test_an_assignment_of_what_is_no_more_goes_and_is_made_anew(
+def test_assignment_with_a_stale_id_is_deleted_and_recreated(
     field: str, changed: tuple[str, str], create: bool
 ) -> None:
     """A newer K-ORC re-creates a vanished User with a new id, and leaves its stale assignments Available."""
@@ -751,7 +751,7 @@ def test_an_assignment_of_what_is_no_more_goes_and_is_made_anew(
     says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, ("RoleAssignment", assign)))
 
 
-def test_a_role_that_was_deleted_in_keystone_is_looked_for_anew_behind_its_assignment() -> None:
+def test_role_deleted_in_keystone_is_reimported_after_its_assignment_is_deleted() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     imported, assigned = manifests.role_import(live.reg, "reader"), manifests.assignment(live.reg, "reader")
@@ -779,14 +779,14 @@ def test_a_role_that_was_deleted_in_keystone_is_looked_for_anew_behind_its_assig
         ("referenced resource does not exist in OpenStack", "UnrecoverableError", "role-0"),
     ],
 )
-def test_a_role_import_that_failed_otherwise_stays(words: str, reason: str, id_: str) -> None:
+def test_role_import_that_failed_for_another_reason_is_kept(words: str, reason: str, id_: str) -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     live.put(manifests.role_import(live.reg, "reader"), *stopped(words, reason), id_=id_)
     says(decided(live, user), "ServiceAccountsFailed")
 
 
-def test_a_role_is_not_looked_for_anew_behind_a_strangers_assignment() -> None:
+def test_deleted_role_is_not_reimported_while_its_assignment_is_foreign() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
@@ -795,7 +795,7 @@ def test_a_role_is_not_looked_for_anew_behind_a_strangers_assignment() -> None:
     says(decided(live, user), "ServiceAccountError")
 
 
-def test_an_assignment_is_not_measured_by_a_strangers_role() -> None:
+def test_assignment_is_not_compared_with_a_foreign_role_import() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     live.put(manifests.assignment(live.reg, "reader"), *DONE, resource={"roleID": "role-0"})
@@ -831,7 +831,7 @@ def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: s
 # -- manual deletions and changed spellings -----------------------------------------------------------------------
 
 
-def test_a_user_that_somebody_deletes_goes_with_its_assignments_and_all_come_back() -> None:
+def test_user_deleted_by_hand_has_its_assignments_deleted_first() -> None:
     """K-ORC blocks the deletion until all referring objects are removed."""
     live, user = Live(), account("reader", create=True)
     whole(live, user)
@@ -846,7 +846,7 @@ def test_a_user_that_somebody_deletes_goes_with_its_assignments_and_all_come_bac
     says(decided(live, user), "WaitingForServiceAccounts")  # a new reference would block it again
 
 
-def test_a_project_that_somebody_deletes_takes_the_user_along_and_an_import_takes_nothing() -> None:
+def test_deleting_a_managed_project_deletes_the_user_but_deleting_an_import_does_not() -> None:
     for create in (True, False):
         live, user = Live(), account(create=create)
         whole(live, user)
@@ -854,7 +854,7 @@ def test_a_project_that_somebody_deletes_takes_the_user_along_and_an_import_take
         says(decided(live, user), "WaitingForServiceAccounts", *([(Act.DELETE, USER)] if create else []))
 
 
-def test_a_user_that_korc_has_no_id_of_does_not_go_with_its_project() -> None:
+def test_user_without_an_id_is_not_deleted_with_its_project() -> None:
     """K-ORC would delete any user with that name."""
     live, user = Live(), account(create=True)
     whole(live, user)
@@ -864,7 +864,7 @@ def test_a_user_that_korc_has_no_id_of_does_not_go_with_its_project() -> None:
 
 
 @pytest.mark.row("S26", "A15")
-def test_a_role_that_is_spelled_otherwise_is_bound_after_it_was_taken_back() -> None:
+def test_respelled_role_is_assigned_only_after_the_old_assignment_is_gone() -> None:
     """Both are one assignment in Keystone. Deleting the old object would remove it even if the new one is Available."""
     live, user = Live(), account("Member", create=True)
     whole(live, user)
@@ -882,7 +882,7 @@ def test_a_role_that_is_spelled_otherwise_is_bound_after_it_was_taken_back() -> 
     says(decided(live, now), "WaitingForServiceAccounts", (Act.APPLY, assign))
 
 
-def test_nothing_is_bound_to_a_role_whose_import_is_a_strangers() -> None:
+def test_foreign_role_import_gets_no_assignment() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     live.drop(manifests.assignment(live.reg, "reader"))
@@ -894,7 +894,7 @@ def test_nothing_is_bound_to_a_role_whose_import_is_a_strangers() -> None:
 
 
 @pytest.mark.row("S03", "S27")
-def test_a_block_that_is_not_declared_has_no_status_and_is_held_while_it_goes() -> None:
+def test_undeclared_account_has_no_status_and_waits_until_its_children_are_gone() -> None:
     live = Live()
     decision = decided(live, None)
     says(decision, "AccountNotDeclared")
@@ -905,7 +905,7 @@ def test_a_block_that_is_not_declared_has_no_status_and_is_held_while_it_goes() 
 
 
 @pytest.mark.row("S13")
-def test_a_removed_role_holds_an_account_that_is_done_otherwise() -> None:
+def test_account_is_not_ready_until_a_removed_role_is_gone() -> None:
     live = Live()
     whole(live)
     held = decided(live, CREATED, SWEEPING)
@@ -914,7 +914,7 @@ def test_a_removed_role_holds_an_account_that_is_done_otherwise() -> None:
 
 
 @pytest.mark.row("A21")
-def test_a_user_that_is_made_anew_begins_at_the_first_generation() -> None:
+def test_recreated_user_starts_at_generation_one() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     put_secret(live, 3)
@@ -932,7 +932,7 @@ def test_a_user_that_is_made_anew_begins_at_the_first_generation() -> None:
 # -- due and expired passwords ------------------------------------------------------------------------------------
 
 
-def test_a_new_password_that_waits_for_a_role_is_reported() -> None:
+def test_rotation_that_waits_for_a_role_is_mentioned_in_the_message() -> None:
     live, user = Live(), account("raeder", create=True)
     whole(live, user, mark="")
     live.put(manifests.role_import(live.reg, "raeder"), *ABSENT)
@@ -941,7 +941,7 @@ def test_a_new_password_that_waits_for_a_role_is_reported() -> None:
     assert "A new password is due" in message
 
 
-def test_a_password_that_keystone_has_let_expire_is_no_login() -> None:
+def test_expired_password_fails_the_account_with_a_remedy() -> None:
     live = Live()
     whole(live)
     for expiry, reason in (

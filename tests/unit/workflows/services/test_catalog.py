@@ -50,7 +50,7 @@ def whole(live: Live, entry: Catalog = TWO) -> None:
 
 
 @pytest.mark.row("C02")
-def test_a_probe_is_asked_first_and_nothing_else_is_made() -> None:
+def test_only_the_probe_is_created_until_it_has_an_answer() -> None:
     live = Live()
     assert "'images'" in says(decided(live), "ProbingForCollision", (Act.CREATE, PROBE))
     for conditions in ((), (WORKING,), (DENIED,)):
@@ -58,14 +58,14 @@ def test_a_probe_is_asked_first_and_nothing_else_is_made() -> None:
         says(decided(live), "ProbingForCollision")
 
 
-def test_an_undecided_probe_on_an_external_plane_is_classified() -> None:
+def test_probe_failure_on_an_external_plane_gets_a_specific_reason() -> None:
     live = Live(plane(external=URL))
     live.put(manifests.entry(live.reg, TWO).probe, DENIED)
     assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
-def test_a_row_that_exists_is_a_collision_that_names_both_remedies(conditions: tuple[dict[str, Any], ...]) -> None:
+def test_existing_service_is_a_collision_that_names_both_remedies(conditions: tuple[dict[str, Any], ...]) -> None:
     live = Live()
     live.put(manifests.entry(live.reg, TWO).probe, *conditions)
     message = says(decided(live), "ServiceCollision")
@@ -75,7 +75,7 @@ def test_a_row_that_exists_is_a_collision_that_names_both_remedies(conditions: t
     says(decided(live), "ServiceCollision", (Act.DELETE, PROBE))
 
 
-def test_an_absent_row_is_claimed_and_then_created_and_the_probe_dropped() -> None:
+def test_absent_service_is_claimed_then_created_and_its_probe_deleted() -> None:
     live = Live()
     live.put(manifests.entry(live.reg, TWO).probe, *ABSENT)
     claim = manifests.entry(live.reg, TWO).claim
@@ -91,7 +91,7 @@ def test_an_absent_row_is_claimed_and_then_created_and_the_probe_dropped() -> No
         assert claim in says(decided(live), "ServiceCollision")
 
 
-def test_adopt_skips_the_probe_and_drops_one_that_is_there() -> None:
+def test_adopt_skips_the_probe_and_deletes_an_existing_probe() -> None:
     entry = TWO.model_copy(update={"adopt": True})
     live = Live()
     live.claims[manifests.entry(live.reg, entry).claim] = live.me
@@ -103,7 +103,7 @@ def test_adopt_skips_the_probe_and_drops_one_that_is_there() -> None:
 
 
 @pytest.mark.row("C05")
-def test_an_own_service_settles_the_verdict_and_a_leftover_probe_goes() -> None:
+def test_own_service_makes_the_catalog_ready_and_a_leftover_probe_is_deleted() -> None:
     live = Live()
     whole(live)
     says(decided(live), "CatalogRegistered")
@@ -113,7 +113,7 @@ def test_an_own_service_settles_the_verdict_and_a_leftover_probe_goes() -> None:
 
 @pytest.mark.row("S12")
 @pytest.mark.parametrize("what", ["service", "probe", "endpoint"])
-def test_a_strangers_object_is_refused_and_never_written(what: str) -> None:
+def test_a_foreign_object_is_refused_and_never_written(what: str) -> None:
     live = Live()
     if what == "probe":
         live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, labels={})
@@ -143,7 +143,7 @@ def test_endpoints_follow_the_service_once_it_is_available() -> None:
 
 
 @pytest.mark.row("C06")
-def test_a_row_without_endpoints_is_ready_alone() -> None:
+def test_service_without_endpoints_is_ready() -> None:
     live, alone = Live(), catalog()
     whole(live, alone)
     decision = decided(live, alone)
@@ -169,7 +169,7 @@ def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
 
 
 @pytest.mark.row("C08")
-def test_terminal_errors_are_told_the_services_before_the_endpoints() -> None:
+def test_terminal_error_of_the_service_is_reported_before_those_of_endpoints() -> None:
     live = Live()
     whole(live)
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *stopped(conflict("bad url")), id_="e")
@@ -181,7 +181,7 @@ def test_terminal_errors_are_told_the_services_before_the_endpoints() -> None:
     assert "bad url" in says(decided(live), "CatalogFailed")
 
 
-def test_a_change_that_keystone_refuses_is_no_entry_in_the_catalog() -> None:
+def test_endpoint_change_that_keystone_refuses_is_not_ready() -> None:
     """K-ORC keeps the Endpoint Available, for the new generation too: its old URL is there."""
     live = Live()
     whole(live)
@@ -190,7 +190,7 @@ def test_a_change_that_keystone_refuses_is_no_entry_in_the_catalog() -> None:
     assert "but got 400" in says(decided(live), "WaitingForCatalog")
 
 
-def test_terminal_errors_are_not_classified() -> None:
+def test_terminal_errors_get_no_specific_reason_on_an_external_plane() -> None:
     live = Live(plane(external=URL))
     whole(live)
     live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("x509")), id_="s")
@@ -199,7 +199,7 @@ def test_terminal_errors_are_not_classified() -> None:
 
 @pytest.mark.row("C09")
 @pytest.mark.parametrize("which", ["service", "endpoint"])
-def test_available_for_an_older_generation_does_not_count(which: str) -> None:
+def test_child_available_only_for_an_older_generation_is_not_ready(which: str) -> None:
     live = Live()
     whole(live)
     body = (
@@ -223,7 +223,7 @@ def test_a_wait_on_an_external_plane_is_classified_by_the_one_object_waited_on()
     says(decided(live), "WaitingForCatalog")
 
 
-def test_a_changed_url_is_projected() -> None:
+def test_changed_url_is_applied_after_the_endpoint_was_checked_by_id() -> None:
     live = Live()
     whole(live)
     body = manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0].model_copy(update={"url": "https://old"}))
@@ -236,7 +236,7 @@ def test_a_changed_url_is_projected() -> None:
     says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
 
 
-def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_back() -> None:
+def test_service_deleted_by_hand_has_its_endpoints_deleted_first() -> None:
     """K-ORC blocks the deletion until all referring objects are removed."""
     live = Live()
     whole(live)
@@ -263,7 +263,7 @@ def test_services_that_differ_in_case_do_not_collide() -> None:
     assert decided(live, upper).verdict.reason == "WaitingForCatalog"
 
 
-def test_adopt_does_not_take_what_another_managed_service_keeps() -> None:
+def test_adopt_does_not_take_a_service_that_another_managed_child_owns() -> None:
     """An order migrated from CobaltCore has no claim."""
     live, entry = Live(), TWO.model_copy(update={"adopt": True})
     theirs = manifests.entry(live.reg, TWO).service
@@ -283,7 +283,7 @@ def test_adopt_does_not_take_what_another_managed_service_keeps() -> None:
 LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 
 
-def test_a_latched_service_without_an_id_is_cleared_only_past_a_fresh_probe() -> None:
+def test_latched_service_without_an_id_is_cleared_only_after_a_fresh_probe() -> None:
     live = Live()
     whole(live)
     live.put(manifests.entry(live.reg, TWO).service, *LATCHED)
@@ -311,7 +311,7 @@ def test_a_latched_endpoint_is_cleared() -> None:
 
 
 @pytest.mark.row("S03", "S13")
-def test_a_block_that_is_not_declared_is_true_once_nothing_is_left_of_it() -> None:
+def test_undeclared_catalog_is_true_once_its_children_are_gone() -> None:
     live = Live()
     decision = decided(live, None)
     says(decision, "CatalogNotDeclared")
@@ -324,7 +324,7 @@ def test_a_block_that_is_not_declared_is_true_once_nothing_is_left_of_it() -> No
 
 
 @pytest.mark.row("S13")
-def test_a_sweep_holds_the_condition_and_hides_no_other_trouble() -> None:
+def test_pending_removal_keeps_the_condition_false_but_does_not_hide_errors() -> None:
     live = Live()
     whole(live)
     held = decided(live, TWO, SWEEPING)
@@ -337,7 +337,7 @@ def test_a_sweep_holds_the_condition_and_hides_no_other_trouble() -> None:
 # -- resources re-created in Keystone -----------------------------------------------------------------------------
 
 
-def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> None:
+def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
     """A newer K-ORC re-creates a vanished Service with a new id, and leaves its stale Endpoints Available."""
     live, (public, internal) = Live(), TWO.endpoints
     whole(live)
@@ -366,7 +366,7 @@ def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> Non
 
 
 @pytest.mark.parametrize("told", [{}, {"serviceID": ""}])
-def test_an_id_that_is_not_known_is_no_difference(told: dict[str, str]) -> None:
+def test_endpoint_without_a_reported_service_id_is_not_recreated(told: dict[str, str]) -> None:
     live = Live()
     whole(live)
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
@@ -374,7 +374,7 @@ def test_an_id_that_is_not_known_is_no_difference(told: dict[str, str]) -> None:
     says(decided(live), "CatalogRegistered")
 
 
-def test_an_endpoint_that_k_orc_is_not_done_with_is_left_to_it() -> None:
+def test_endpoint_that_korc_is_still_working_on_is_not_recreated() -> None:
     live = Live()
     whole(live)
     live.put(

@@ -44,7 +44,7 @@ def over(**spec: object) -> ControlPlane:
 
 
 @pytest.mark.row("S09")
-def test_names_and_the_path_in_openbao() -> None:
+def test_secret_names_and_the_openbao_path_follow_the_convention() -> None:
     assert delivery.password_name(order(), 3) == f"{P}password-v3"
     assert delivery.source_name(order()) == f"{P}source"
     assert delivery.backup_name(order()) == f"{P}backup"
@@ -70,14 +70,14 @@ def test_names_and_the_path_in_openbao() -> None:
         ("", None),
     ],
 )
-def test_the_generation_is_read_off_the_name(name: str, generation: int | None) -> None:
+def test_generation_is_parsed_from_the_password_secrets_name(name: str, generation: int | None) -> None:
     user = Child.model_validate(
         {"kind": KORC_USER, "metadata": {"name": "u"}, "spec": {"resource": {"passwordRef": name}}}
     )
     assert generation_of(user) == (generation or 1)
 
 
-def test_a_password_is_kept_beside_the_user() -> None:
+def test_password_secret_is_in_the_planes_namespace() -> None:
     assert delivery.password_secret(registration(), 2) == {
         "kind": SECRET,
         "metadata": {"name": f"{P}password-v2", "namespace": "openstack", "labels": LABELS},
@@ -85,7 +85,7 @@ def test_a_password_is_kept_beside_the_user() -> None:
 
 
 @pytest.mark.row("A22")
-def test_the_document_is_exactly_this() -> None:
+def test_clouds_yaml_has_exactly_the_expected_bytes() -> None:
     document = clouds_yaml(registration(), account(), PASSWORD)
     assert document == DOCUMENT.encode()
     assert clouds_yaml(registration(), account("a", "b"), PASSWORD) == document, "byte-stable"
@@ -131,7 +131,7 @@ def test_the_document_is_exactly_this() -> None:
         "%(project)s {{x}} ${y}",
     ],
 )
-def test_no_name_escapes_its_quotes(text: str) -> None:
+def test_special_characters_in_names_survive_in_clouds_yaml(text: str) -> None:
     """Covers all free-text fields at once. Parsing must return exactly the input."""
     admin = {"cloudCredentialsRef": {"cloudName": text}, "domainName": text}
     weird = over(
@@ -168,12 +168,12 @@ def test_no_name_escapes_its_quotes(text: str) -> None:
         ({"mode": "External", "external": {"authURL": "https://k", "endpointType": "admin"}}, "admin"),
     ],
 )
-def test_which_endpoints_a_service_uses(keystone: dict[str, object], word: str) -> None:
+def test_endpoint_type_in_clouds_yaml_follows_the_planes_keystone(keystone: dict[str, object], word: str) -> None:
     document = clouds_yaml(registration(over=over(services={"keystone": keystone})), account(), PASSWORD)
     assert f"\n    endpoint_type: {word}\n".encode() in document
 
 
-def test_the_source_says_all_there_is_to_know() -> None:
+def test_source_secret_has_every_login_field() -> None:
     body = delivery.source_secret(registration())
     assert (body["kind"], body["metadata"]["name"], body["metadata"]["namespace"]) == (SECRET, f"{P}source", "team-a")
     assert delivery.login(registration(), account(), Cloud.of(registration().plane), PASSWORD) == {
@@ -188,7 +188,7 @@ def test_the_source_says_all_there_is_to_know() -> None:
     }
 
 
-def test_the_push_carries_the_whole_source_and_the_digest() -> None:
+def test_push_secret_pushes_the_whole_source_and_is_annotated_with_its_digest() -> None:
     content = delivery.digest({"clouds.yaml": DOCUMENT, "password": PASSWORD})
     assert content == hashlib.sha256(DOCUMENT.encode()).hexdigest()
     body = delivery.push_secret(registration(), content)
@@ -201,7 +201,7 @@ def test_the_push_carries_the_whole_source_and_the_digest() -> None:
     }
 
 
-def test_the_fetch_takes_two_keys_and_names_the_push() -> None:
+def test_external_secret_fetches_two_keys_and_is_annotated_with_the_push_version() -> None:
     body = delivery.external_secret(registration(), "abc", "1-def")
     assert body["metadata"]["annotations"] == {"external-secrets.io/force-sync": "abc/1-def"}
     assert body["spec"] == {
@@ -215,12 +215,12 @@ def test_the_fetch_takes_two_keys_and_names_the_push() -> None:
     }
 
 
-def test_both_go_through_the_planes_store() -> None:
+def test_push_and_fetch_use_the_planes_store() -> None:
     shared = registration(over=over(secretStoreRef={"name": "vault"}))
     store = {"kind": "ClusterSecretStore", "name": "vault"}
     assert delivery.push_secret(shared, "abc")["spec"]["secretStoreRefs"] == [store]
     assert delivery.external_secret(shared, "abc", "1")["spec"]["secretStoreRef"] == store
 
 
-def test_a_plane_of_the_things_has_the_same_document() -> None:
+def test_default_test_plane_gives_the_same_clouds_yaml() -> None:
     assert clouds_yaml(registration(over=plane()), account(), PASSWORD) == DOCUMENT.encode()

@@ -71,7 +71,7 @@ def decided(live: Live, user: Account, claims: frozenset[str] = frozenset()) -> 
     return decide_account(live.reg, user, AccountStatus(password_generation=1), live.seen, swept, gone.description)
 
 
-def test_what_is_declared_is_no_other() -> None:
+def test_children_that_match_the_spec_are_not_replaced() -> None:
     other = account("reader", create=True, domainName="Other")
     for live, block in ((there(), USER), (there(other), other), (there(), ENTRY)):
         assert not identity.may_have_former_identity(live.reg, block, live.seen)
@@ -79,7 +79,7 @@ def test_what_is_declared_is_no_other() -> None:
 
 
 @pytest.mark.row("S13")
-def test_another_user_goes_with_its_passwords_and_bindings_before_the_new_one_is_probed() -> None:
+def test_renamed_user_is_deleted_with_its_passwords_and_roles_before_the_new_one_is_probed() -> None:
     live, new = there(), account("reader", create=True, userName="newer")
     assert replaced(live, new, held()).names == BOUND
     assert replaced(live, new) == FormerIdentity(), "who claimed nothing did not make it under that name"
@@ -111,7 +111,7 @@ def test_another_user_goes_with_its_passwords_and_bindings_before_the_new_one_is
     ],
     ids=["project", "referenced", "let-go", "made", "domain", "admins-domain"],
 )
-def test_another_project_or_domain_goes_with_the_user(
+def test_changed_project_or_domain_also_replaces_the_user(
     before: dict[str, Any], after: dict[str, Any], names: set[str]
 ) -> None:
     former = account("reader", **{"create": True, **before})
@@ -120,7 +120,7 @@ def test_another_project_or_domain_goes_with_the_user(
 
 
 @pytest.mark.row("S13")
-def test_another_service_goes_with_its_endpoints() -> None:
+def test_changed_service_is_deleted_along_with_its_endpoints() -> None:
     live = there()
     marks, keeps = manifests.marks(live.reg.ref, live.reg.uid), lambda name: name == f"{P}service-probe"
     swept = once_proved(lambda seen: decide_removal(sweep.CATALOG, marks, live.reg.plane, seen, keeps), live.seen)
@@ -136,7 +136,7 @@ def test_another_service_goes_with_its_endpoints() -> None:
         assert decision.fields["catalog"]["serviceID"] == ""
 
 
-def test_what_somebody_edited_is_put_right_where_the_order_holds_the_claim() -> None:
+def test_child_edited_by_hand_is_not_treated_as_a_former_identity() -> None:
     live = there()
     edited = manifests.user(live.reg, account(create=True, userName="theirs"), 1, "1")
     live.put(edited, *DONE, id_="user-0")
@@ -149,11 +149,11 @@ def test_what_somebody_edited_is_put_right_where_the_order_holds_the_claim() -> 
     assert identity.former_identity(live.reg, ENTRY, live.seen, frozenset()) == FormerIdentity()
 
 
-def test_a_name_that_keystone_takes_for_the_same_is_no_other() -> None:
+def test_name_that_keystone_considers_equal_does_not_replace_the_user() -> None:
     assert replaced(there(), account("reader", create=True, userName="IMAGES")) == FormerIdentity()
 
 
-def test_an_import_is_what_it_was_asked_and_has_found() -> None:
+def test_imported_project_is_replaced_only_if_it_has_resolved_to_another_project() -> None:
     referenced = account("reader")
     live = there(referenced)
     asked = manifests.project(live.reg, account(project="theirs"))
@@ -169,7 +169,7 @@ def test_an_import_is_what_it_was_asked_and_has_found() -> None:
     assert replaced(live, referenced) == FormerIdentity(), "one that has found nothing looks for another"
 
 
-def test_an_admin_domain_that_was_renamed_is_told_from_another_domain_by_the_claim() -> None:
+def test_claim_distinguishes_a_renamed_admin_domain_from_another_domain() -> None:
     """Both look alike: a user in the plane's import, and an account that names another domain than the plane's."""
     live = there(domainName="Default")
     live.reg = replace(live.reg, plane=plane(domainName="Ops"))
@@ -184,14 +184,14 @@ def test_an_admin_domain_that_was_renamed_is_told_from_another_domain_by_the_cla
     assert replaced(live, moved, frozenset()) == FormerIdentity(), "nobody can tell, so nothing goes"
 
 
-def test_strangers_objects_are_nobodys_identity() -> None:
+def test_foreign_objects_are_never_replaced() -> None:
     live = Live()
     body = manifests.user(live.reg, account(userName="other"), 1, "1")
     live.put(body, *DONE, id_="x", labels={})
     assert replaced(live, USER) == FormerIdentity()
 
 
-def test_a_domain_that_was_renamed_in_keystone_takes_nothing_along() -> None:
+def test_domain_renamed_in_keystone_replaces_nothing() -> None:
     named = account("reader", create=True, domainName="corp")
     live = there(named)
     body = manifests.domain(live.reg, named)

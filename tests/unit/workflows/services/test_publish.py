@@ -81,7 +81,7 @@ def whole(live: Live) -> None:
 
 
 @pytest.mark.row("A18")
-def test_one_thing_comes_after_the_other() -> None:
+def test_source_push_and_fetch_are_written_in_sequence() -> None:
     live = Live()
     waits(decided(live), (Act.APPLY, SOURCE))
     put_source(live)
@@ -104,7 +104,7 @@ def test_one_thing_comes_after_the_other() -> None:
     assert "team-a/images-credentials" in message
 
 
-def test_the_words_of_external_secrets_are_in_every_wait() -> None:
+def test_every_wait_includes_the_message_of_external_secrets() -> None:
     live = Live()
     put_source(live)
     put_push(live, condition("Ready", "False", "Errored", "could not write: sealed", generation=None), synced="")
@@ -116,7 +116,7 @@ def test_the_words_of_external_secrets_are_in_every_wait() -> None:
     assert "SecretSyncedError: no such path" in waits(decided(live))
 
 
-def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew() -> None:
+def test_push_secret_stuck_on_a_deleted_source_is_recreated() -> None:
     """External Secrets (chart 2.3 on) neither retries nor watches the source. Its key in OpenBao is gone."""
     live = Live()
     whole(live)
@@ -141,7 +141,7 @@ def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew() -> Non
 
 
 @pytest.mark.row("A21")
-def test_a_password_that_is_not_there_is_a_wait() -> None:
+def test_publishing_waits_for_a_missing_password_secret() -> None:
     live = Live()
     whole(live)
     decision = decide_publish(live.reg, 3, None, live.seen)
@@ -149,7 +149,7 @@ def test_a_password_that_is_not_there_is_a_wait() -> None:
 
 
 @pytest.mark.row("A19")
-def test_a_rotated_password_is_pushed_and_fetched_and_the_old_one_never_reads_ready() -> None:
+def test_rotated_password_is_pushed_and_fetched_before_the_account_is_ready() -> None:
     live, new = Live(), content("two", TWO)
     whole(live)
     waits(decided(live, new), (Act.APPLY, SOURCE))
@@ -175,7 +175,7 @@ def test_a_later_push_of_the_same_content_is_fetched_once_more() -> None:
     waits(decided(live), (Act.APPLY, FETCH))
 
 
-def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
+def test_keystones_ca_is_delivered_and_renewed() -> None:
     live = Live()
     whole(live)
     private = content()
@@ -207,7 +207,7 @@ def test_a_consumer_secret_that_was_edited_or_deleted_is_noticed() -> None:
 
 
 @pytest.mark.row("S30")
-def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
+def test_unlabelled_delivery_objects_of_cobaltcore_are_not_rewritten() -> None:
     """It leaves the labels off both delivery objects: no reason to have all pushed and fetched again."""
     live = Live()
     whole(live)
@@ -222,7 +222,7 @@ def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
 
 @pytest.mark.row("S30")
 @pytest.mark.parametrize("labelled", [True, False], ids=["an earlier release", "CobaltCore"])
-def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bool) -> None:
+def test_outdated_owner_references_are_fixed_with_one_write_each(labelled: bool) -> None:
     """Nothing else changes, because new labels would make External Secrets push and fetch again."""
     live = Live()
     live.reg = replace(live.reg, namespace_uid="n-1")
@@ -244,7 +244,7 @@ def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bo
     says(decided(live), "AccountProvisioned")
 
 
-def test_a_consumer_secret_out_of_a_backup_is_the_orders() -> None:
+def test_restored_delivered_secret_with_our_labels_is_accepted() -> None:
     """It has the labels that External Secrets has copied, and no owner."""
     live = Live()
     whole(live)
@@ -256,7 +256,7 @@ def test_a_consumer_secret_out_of_a_backup_is_the_orders() -> None:
 
 @pytest.mark.row("S12")
 @pytest.mark.parametrize("what", ["source", "push", "fetch"])
-def test_a_strangers_object_is_refused(what: str) -> None:
+def test_a_foreign_object_is_refused(what: str) -> None:
     live = Live()
     whole(live)
     for body in (
@@ -271,14 +271,14 @@ def test_a_strangers_object_is_refused(what: str) -> None:
     assert "was not created by this order" in says(decided(live), "ServiceAccountError")
 
 
-def test_what_is_going_is_waited_for() -> None:
+def test_push_secret_that_is_being_deleted_is_waited_for() -> None:
     live = Live()
     whole(live)
     put_push(live, deleting=True)
     assert "is being deleted" in waits(decided(live))
 
 
-def test_what_others_add_is_no_difference() -> None:
+def test_keys_and_owners_added_by_others_cause_no_write() -> None:
     """An apply would leave it there, so writing against it would never end."""
     live = Live()
     whole(live)
@@ -291,7 +291,7 @@ def test_what_others_add_is_no_difference() -> None:
     says(decided(live), "AccountProvisioned")
 
 
-def test_an_owner_that_is_gone_or_changed_is_a_difference() -> None:
+def test_missing_or_changed_owner_reference_is_rewritten() -> None:
     live = Live()
     whole(live)
     body = delivery.push_secret(live.reg, ONE)
@@ -301,7 +301,7 @@ def test_an_owner_that_is_gone_or_changed_is_a_difference() -> None:
 
 
 @pytest.mark.row("S12")
-def test_a_strangers_secret_of_the_name_is_not_handed_to_external_secrets() -> None:
+def test_foreign_secret_with_the_delivered_name_gets_no_external_secret() -> None:
     """It would be adopted silently and deleted with the ExternalSecret."""
     live = Live()
     put_source(live)
@@ -334,7 +334,7 @@ def test_a_stale_fetch_is_repeated_once_after_a_pause(age: int, fetched: str, re
     waits(decided(live), (Act.APPLY, FETCH))
 
 
-def test_an_upgrade_causes_no_fetch_for_inherited_labels_and_a_later_change_does() -> None:
+def test_inherited_labels_cause_a_fetch_on_a_later_change_but_not_at_the_upgrade() -> None:
     live = Live()
     whole(live)
     source = live.children[name := Key(SECRET, "team-a", f"{P}source")]

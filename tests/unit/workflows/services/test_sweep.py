@@ -61,7 +61,7 @@ def swept(live: Live, entry: Catalog | None, user: Account | None) -> Removing:
 
 @pytest.mark.row("S15")
 @pytest.mark.parametrize("gone", [False, True])
-def test_dependents_go_first_and_managed_before_probes(gone: bool) -> None:
+def test_dependents_are_deleted_first_and_managed_children_before_probes(gone: bool) -> None:
     found = removal(whole(), gone=gone)
     kinds = [kind for act, kind, _ in does(found) if act is Act.DELETE]
     assert list(dict.fromkeys(kinds)) == list(KINDS)
@@ -78,7 +78,7 @@ def test_dependents_go_first_and_managed_before_probes(gone: bool) -> None:
 
 
 @pytest.mark.row("S14")
-def test_a_sweep_wants_both_marks_and_name_and_keeps_what_is_declared() -> None:
+def test_sweep_needs_both_labels_and_name_and_keeps_declared_children() -> None:
     live = whole()
     for name, labels in ((f"{P}endpoint-internal", {}), ("not-ours", manifests.labels(live.reg.ref))):
         body = {"kind": KORC_ENDPOINT, "metadata": {"name": name, "namespace": "openstack", "labels": labels}}
@@ -89,7 +89,7 @@ def test_a_sweep_wants_both_marks_and_name_and_keeps_what_is_declared() -> None:
 
 
 @pytest.mark.row("S13")
-def test_a_removed_block_goes_whole_and_the_other_stays() -> None:
+def test_removed_block_is_deleted_entirely_and_the_other_block_stays() -> None:
     live = whole()
     assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service", "Region"}
     account = does(swept(live, ENTRY, None))
@@ -98,7 +98,7 @@ def test_a_removed_block_goes_whole_and_the_other_stays() -> None:
 
 
 @pytest.mark.parametrize("kind", ["Service", "User", "Project"])
-def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kind: str) -> None:
+def test_child_without_an_id_is_deleted_or_detached_according_to_its_probe(kind: str) -> None:
     live = whole()
     name = f"{P}{kind.lower()}"
     body = next(b for b in everything(live.reg, FULL) if (b["kind"].kind, b["metadata"]["name"]) == (kind, name))
@@ -126,7 +126,7 @@ def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kin
 
 
 @pytest.mark.row("S29")
-def test_what_a_probe_found_out_before_the_deletion_is_not_believed() -> None:
+def test_probe_result_from_before_the_deletion_is_not_trusted() -> None:
     """Keystone was down during the probe, and a foreign resource now has the name. K-ORC would delete it by name."""
     live = Live()
     user, probe = manifests.user(live.reg, USER, 1, "1"), manifests.user_probe(live.reg, USER)
@@ -137,7 +137,7 @@ def test_what_a_probe_found_out_before_the_deletion_is_not_believed() -> None:
 
 
 @pytest.mark.parametrize("kind", ["Endpoint", "RoleAssignment"])
-def test_what_can_be_nobody_elses_goes_without_an_id(kind: str) -> None:
+def test_endpoints_and_role_assignments_without_an_id_are_deleted_without_a_probe(kind: str) -> None:
     live = whole()
     for body in everything(live.reg, FULL):
         if body["kind"].kind == kind:
@@ -146,7 +146,7 @@ def test_what_can_be_nobody_elses_goes_without_an_id(kind: str) -> None:
 
 
 @pytest.mark.parametrize("kind", ["User", "Endpoint", "RoleAssignment"])
-def test_what_korc_would_not_hear_of_is_shown_to_it_before_it_goes(kind: str) -> None:
+def test_child_without_korcs_finalizer_is_deleted_only_after_korc_has_set_it_again(kind: str) -> None:
     """A restore kept the status but not the finalizers. Deleting the object now would orphan its resource."""
     live = whole()
     body = next(b for b in everything(live.reg, FULL) if b["kind"].kind == kind and "resource" in b["spec"])
@@ -167,7 +167,7 @@ def test_what_korc_would_not_hear_of_is_shown_to_it_before_it_goes(kind: str) ->
 
 
 @pytest.mark.parametrize("deleting", [False, True])
-def test_anothers_resource_is_let_go_of_before_anything_else(deleting: bool) -> None:
+def test_child_that_points_at_a_foreign_resource_is_detached_first(deleting: bool) -> None:
     """Even if the child is already being deleted or lacks K-ORC's finalizer."""
     live, name = whole(), f"{P}project"
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
@@ -185,7 +185,7 @@ def set_by(live: Live, kind: str, name: str, manager: str) -> None:
     live.children[Key(kind, "openstack", name)] = child.model_copy(update={"metadata": meta})
 
 
-def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -> None:
+def test_finalizers_set_by_a_restore_are_removed_before_the_deletion() -> None:
     """K-ORC takes off its own by a server-side apply, which leaves what another field manager has set."""
     live, name = whole(), f"{P}project"
     guards = ("openstack.k-orc.cloud/project", "openstack.k-orc.cloud/user", "example.org/theirs")
@@ -204,7 +204,7 @@ def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -
     assert [act for act, _ in first()] == [Act.UNLATCH], "K-ORC puts its own on again"
 
 
-def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
+def test_terminating_child_with_a_restored_finalizer_names_who_set_it() -> None:
     """The resource may still exist in Keystone, so only a person may remove the finalizer."""
     live, name = whole(), f"{P}project"
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{KORC_GROUP}/project",), deleting=True)
@@ -215,7 +215,7 @@ def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
     assert "velero-server has set the finalizer openstack.k-orc.cloud/project" in left
 
 
-def test_what_is_left_says_whose_turn_it_is() -> None:
+def test_remaining_children_are_reported_with_what_holds_them() -> None:
     live = whole()
     words = condition("Progressing", "True", "Progressing", "Waiting for finalizer openstack.k-orc.cloud/endpoint")
     live.put(manifests.entry(live.reg, ENTRY).service, words, id_="s", deleting=True)
@@ -245,7 +245,7 @@ def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") 
     return live
 
 
-def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> None:
+def test_push_secret_is_detached_only_if_its_store_is_confirmed_gone() -> None:
     """External Secrets' message is no proof, because a store without its client certificate is also "not found"."""
     message = 'could not get secrets client for store s: SecretStore: cannot get Secret "tls": not found'
     backup = f"{P}backup"
@@ -261,7 +261,7 @@ def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> Non
     assert acts(pushed(seconds=3600, policy="None", message=message), backup) == [], "once is enough"
 
 
-def test_the_store_is_asked_for_once_external_secrets_has_had_its_time() -> None:
+def test_push_secret_counts_as_overdue_after_30_seconds_of_deletion() -> None:
     def held(live: Live, **grace: timedelta) -> list[str]:
         found = overdue_pushes(manifests.marks(live.reg.ref, live.reg.uid), live.seen, **grace)
         return [each.metadata.name for each in found]
@@ -274,7 +274,7 @@ def test_the_store_is_asked_for_once_external_secrets_has_had_its_time() -> None
 
 
 @pytest.mark.row("S17")
-def test_without_a_plane_only_what_nobody_can_take_back_is_let_go_of() -> None:
+def test_without_a_plane_only_push_secrets_whose_store_is_gone_are_detached() -> None:
     """External Secrets removes the rest itself, even after the order is released."""
 
     def acts(live: Live, *lost: str) -> list[tuple[Act, str, str]]:

@@ -42,7 +42,7 @@ def test_the_prefix_hashes_namespace_and_name() -> None:
 
 
 @pytest.mark.row("S09")
-def test_every_child_has_its_name_and_namespace() -> None:
+def test_every_child_has_the_expected_name_and_namespace() -> None:
     found = [
         (c["kind"].kind, c["metadata"]["namespace"], c["metadata"]["name"]) for c in everything(registration(), FULL)
     ]
@@ -69,7 +69,7 @@ def test_every_child_has_its_name_and_namespace() -> None:
 
 
 @pytest.mark.row("S09")
-def test_the_longest_admitted_names_make_names_of_253_bytes() -> None:
+def test_longest_admitted_order_names_give_child_names_of_253_bytes() -> None:
     assert len(delivery.password_name(order("n" * 210), 10**9)) == 253
     slug = manifests.role_slug("a role with a rather long name")
     assert len(f"{manifests.prefix(order('n' * 198))}assign-{slug}") == 253
@@ -88,11 +88,11 @@ def test_the_longest_admitted_names_make_names_of_253_bytes() -> None:
         ("K", "k"),
     ],
 )
-def test_a_role_slug_is_readable_and_tells_roles_apart(role: str, base: str) -> None:
+def test_role_slug_is_readable_and_unique_per_role(role: str, base: str) -> None:
     assert manifests.role_slug(role) == f"{base}-{eight_hex(role)}"
 
 
-def test_marks_are_both_labels_and_beside_the_order_the_owner_too() -> None:
+def test_children_have_both_labels_and_an_owner_reference_in_the_orders_namespace() -> None:
     owner = {
         "apiVersion": "c5c3.io/v1alpha1",
         "kind": "KeystoneService",
@@ -114,7 +114,7 @@ def test_marks_are_both_labels_and_beside_the_order_the_owner_too() -> None:
 
 
 @pytest.mark.row("S23")
-def test_imports_have_the_admin_credential_and_managed_children_the_password_cloud() -> None:
+def test_imports_use_the_admin_credential_and_managed_children_the_password_login() -> None:
     korc = [c for c in everything(registration(), FULL) if "k-orc" in c["kind"].group]
     policies = {(c["kind"], c["spec"]["managementPolicy"]) for c in korc}
     assert len(policies) == 10
@@ -135,7 +135,7 @@ def test_imports_have_the_admin_credential_and_managed_children_the_password_clo
 
 
 @pytest.mark.row("C07")
-def test_the_service_name_is_the_declared_one_or_the_orders_own() -> None:
+def test_service_name_defaults_to_the_orders_name() -> None:
     reg = registration()
     for declared, name in (({}, "images"), ({"serviceName": " Glance é "}, " Glance é ")):
         entry = catalog(**declared)
@@ -147,7 +147,7 @@ def test_the_service_name_is_the_declared_one_or_the_orders_own() -> None:
         }
 
 
-def test_an_endpoint_is_its_interface_and_url() -> None:
+def test_endpoint_manifest_has_the_declared_interface_and_url() -> None:
     declared = Endpoint(interface="internal", url="http://glance:9292/v2/$(project_id)s")
     assert manifests.entry(registration(), catalog()).endpoint(declared)["spec"]["resource"] == {
         "interface": "internal",
@@ -158,7 +158,7 @@ def test_an_endpoint_is_its_interface_and_url() -> None:
 
 
 @pytest.mark.row("A02")
-def test_user_domain_and_project_are_the_declared_ones_or_the_orders_and_the_planes() -> None:
+def test_user_name_and_domain_default_to_the_orders_name_and_the_planes_domain() -> None:
     reg, at_home = registration(), "cp-domain-default"
     by_default = account()
     assert manifests.user_probe(reg, by_default)["spec"]["import"] == {
@@ -198,7 +198,9 @@ def test_user_domain_and_project_are_the_declared_ones_or_the_orders_and_the_pla
         ("Default", "Ops", True),
     ],
 )
-def test_the_admin_domain_is_the_planes_import_and_any_other_our_own(declared: str, admin: str, own: bool) -> None:
+def test_admin_domain_uses_the_planes_import_and_other_domains_get_their_own(
+    declared: str, admin: str, own: bool
+) -> None:
     reg = registration(over=plane(domainName=admin))
     user = account(domainName=declared)
     assert manifests.domain_handle(reg, user) == (f"{P}domain" if own else "cp-domain-default")
@@ -220,7 +222,7 @@ def test_a_referenced_project_is_an_import_and_a_created_one_is_managed() -> Non
 
 
 @pytest.mark.parametrize(("mark", "annotations"), [("2", {"2"}), ("", {""}), (None, None)])
-def test_the_user_says_of_its_generation_what_it_is_told_to(mark: str | None, annotations: set[str] | None) -> None:
+def test_user_has_a_generation_annotation_only_if_one_is_given(mark: str | None, annotations: set[str] | None) -> None:
     meta = manifests.user(registration(), account(), 2, mark)["metadata"]
     said = {"cobaltcore.c5c3.io/password-generation": mark}
     assert meta.get("annotations") == (None if annotations is None else said)
@@ -241,7 +243,7 @@ def test_two_spellings_of_one_role_are_bound_once_as_first_spelled() -> None:
     assert manifests.roles(account()) == ()
 
 
-def test_a_claim_stands_for_what_keystone_takes_for_one() -> None:
+def test_claims_are_equal_exactly_for_names_that_keystone_considers_equal() -> None:
     one, other = registration(), registration("other", "team-b")
     created = account(create=True, userName="Glance", project="Bílling")
     spelled = account(create=True, userName="glance", domainName="default", project="billing")
@@ -274,7 +276,7 @@ def names(*blocks: Any) -> set[str]:
     return {child["metadata"]["name"] for child in everything(registration(), blocks)}
 
 
-def test_all_that_is_declared_stays() -> None:
+def test_sweep_keeps_every_declared_child() -> None:
     full = spec(*FULL)
     assert {name for name in names(*FULL) if not sweep.keeps(order(), full)(name)} == set()
     for name in names(*FULL):
@@ -282,7 +284,7 @@ def test_all_that_is_declared_stays() -> None:
     assert sweep.keeps(order(), full)(f"{P}password-v41"), "superseded ones are not the sweep's"
 
 
-def test_what_is_no_longer_declared_goes() -> None:
+def test_sweep_selects_removed_endpoints_and_roles() -> None:
     entry, user = FULL
     public, admin = entry.endpoints
     less = spec(entry.model_copy(update={"endpoints": (admin,)}), user.model_copy(update={"roles": ("reader",)}))
@@ -292,7 +294,7 @@ def test_what_is_no_longer_declared_goes() -> None:
 
 
 @pytest.mark.parametrize("kept", ["catalog", "account", "nothing"])
-def test_a_removed_block_goes_with_all_it_had(kept: str) -> None:
+def test_sweep_selects_every_child_of_a_removed_block(kept: str) -> None:
     entry, user = FULL
     left = spec(entry if kept == "catalog" else None, user if kept == "account" else None)
     went = [c for c in everything(registration(), FULL) if not sweep.keeps(order(), left)(c["metadata"]["name"])]
@@ -302,12 +304,12 @@ def test_a_removed_block_goes_with_all_it_had(kept: str) -> None:
     assert len(went) == len(of_block)
 
 
-def test_names_of_others_are_never_swept() -> None:
+def test_names_outside_the_prefix_are_not_children() -> None:
     for name in ("images", "images-credentials2", "xx" + P, "images-registration-user", "other-credentials"):
         assert not is_child(name)
 
 
-def test_dependents_go_first() -> None:
+def test_child_kinds_are_declared_with_dependents_first() -> None:
     kinds = tuple(dict.fromkeys(each.resource.kind for each in KIND.children))
     assert kinds == ("ApplicationCredential", "RoleAssignment", "Role", "Endpoint", "Service", "Region", "User",
                      "Project", "Domain", "PushSecret", "ExternalSecret", "Secret")  # fmt: skip

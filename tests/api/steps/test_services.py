@@ -45,7 +45,9 @@ def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.row("S11")
 @pytest.mark.parametrize("beside", [False, True], ids=["elsewhere", "beside the plane"])
-async def test_every_child_carries_its_marks_from_its_creation(registered: Registered, beside: bool) -> None:
+async def test_every_child_is_created_with_its_ownership_labels_and_owner_references(
+    registered: Registered, beside: bool
+) -> None:
     await registered.plane()
     namespace = registered.world.plane_ns if beside else registered.world.order_ns
     if beside:
@@ -85,7 +87,7 @@ async def test_every_child_carries_its_marks_from_its_creation(registered: Regis
 
 
 @pytest.mark.row("S17")
-async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(registered: Registered) -> None:
+async def test_without_the_plane_teardown_deletes_the_children_and_releases_the_order(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
     await registered.world.delete(ref)
@@ -110,7 +112,7 @@ async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(reg
 
 
 @pytest.mark.row("S17")
-async def test_with_plane_and_store_gone_what_was_pushed_does_not_stay_behind(registered: Registered) -> None:
+async def test_without_plane_and_store_the_push_secret_is_deleted_with_policy_none(registered: Registered) -> None:
     """External Secrets cannot remove it, and nothing cleans up after the order is released."""
     await registered.plane()
     ref = await registered.ready()
@@ -130,7 +132,7 @@ async def test_with_plane_and_store_gone_what_was_pushed_does_not_stay_behind(re
 
 
 @pytest.mark.row("S17")
-async def test_with_the_plane_alone_gone_what_was_pushed_is_taken_back(
+async def test_without_the_plane_the_backup_is_still_removed_from_openbao(
     registered: Registered, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 8.0)
@@ -181,7 +183,7 @@ async def test_the_claims_of_a_removed_block_are_free_for_others(registered: Reg
 
 
 @pytest.mark.row("A24")
-async def test_a_claim_outlives_the_name_of_the_planes_domain(registered: Registered) -> None:
+async def test_claims_survive_a_renaming_of_the_planes_domain(registered: Registered) -> None:
     """A claim survives the renaming of its domain, so no other order may adopt the resource."""
     await registered.plane()
     ref = await registered.ready()
@@ -196,7 +198,7 @@ async def test_a_claim_outlives_the_name_of_the_planes_domain(registered: Regist
 
 
 @pytest.mark.row("A24")
-async def test_adopt_does_not_take_over_what_another_order_keeps_without_a_claim(registered: Registered) -> None:
+async def test_adopt_does_not_take_over_resources_of_another_order_that_has_no_claim(registered: Registered) -> None:
     """An order migrated from CobaltCore has no claim."""
     await registered.plane()
     first = await registered.ready()
@@ -216,7 +218,7 @@ async def test_adopt_does_not_take_over_what_another_order_keeps_without_a_claim
 # -- cost -------------------------------------------------------------------------------------------------------
 
 
-async def test_further_orders_share_the_watches(registered: Registered, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_second_order_opens_no_new_watches(registered: Registered, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 15.0)
     monkeypatch.setattr("activities.clients.kube.watches._SILENT_SECONDS", 600)
     monkeypatch.setattr("activities.clients.kube.watches.KEPT_SECONDS", 600)
@@ -229,7 +231,7 @@ async def test_further_orders_share_the_watches(registered: Registered, monkeypa
 
 
 @pytest.mark.row("S12")
-async def test_a_foreign_secret_under_the_name_of_the_source_is_not_written(
+async def test_foreign_secret_under_the_source_secrets_name_is_not_written(
     registered: Registered, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """No field of the foreign Secret conflicts, so an ordinary apply would add the password to it."""
@@ -272,7 +274,7 @@ async def test_a_new_order_leaves_foreign_objects_with_the_names_of_its_children
 
 
 @pytest.mark.row("S22", "S25")
-async def test_a_converged_order_is_read_once_and_never_written(registered: Registered) -> None:
+async def test_ready_order_is_checked_read_only_with_no_writes_or_watches(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
     before = (await registered.world.live(ref))["metadata"]["resourceVersion"]
@@ -293,7 +295,7 @@ async def test_a_converged_order_is_read_once_and_never_written(registered: Regi
 
 
 @pytest.mark.row("S25")
-async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_reconciliation_in_vain(
+async def test_poll_detects_the_end_of_every_wait_and_requests_no_needless_reconciliation(
     registered: Registered,
 ) -> None:
     await registered.plane()
@@ -372,7 +374,7 @@ async def killed_at(registered: Registered, ref: OrderRef, at: int, moment: str)
 
 @pytest.mark.row("A11", "S14")
 @pytest.mark.parametrize("moment", ["before", "after"])
-async def test_a_worker_that_dies_at_any_write_loses_and_doubles_nothing(
+async def test_worker_killed_at_any_write_loses_and_duplicates_nothing(
     registered: Registered, moment: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 2.0)
@@ -407,7 +409,7 @@ async def test_a_worker_that_dies_at_any_write_loses_and_doubles_nothing(
 
 @pytest.mark.row("A12")
 @pytest.mark.parametrize("moment", ["before", "after"])
-async def test_a_worker_that_dies_in_a_rotation_makes_one_generation_of_it(
+async def test_worker_killed_during_a_rotation_creates_exactly_one_new_generation(
     registered: Registered, moment: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 2.0)
@@ -452,7 +454,7 @@ def _blocks(name: str) -> dict[str, Any]:
 
 @pytest.mark.row("A24")
 @pytest.mark.parametrize("at", range(8))
-async def test_of_two_orders_one_held_back_at_each_of_its_writes_exactly_one_creates(
+async def test_at_most_one_of_two_orders_creates_a_resource_whichever_write_is_delayed(
     registered: Registered, at: int
 ) -> None:
     """Both probes found nothing, so K-ORC would adopt the other order's resource."""
@@ -512,7 +514,7 @@ async def test_of_two_orders_one_held_back_at_each_of_its_writes_exactly_one_cre
 
 
 @pytest.mark.row("A24")
-async def test_a_project_order_and_a_registration_claim_the_same_project(registered: Registered) -> None:
+async def test_keystoneservice_collides_with_the_claim_of_a_keystoneproject(registered: Registered) -> None:
     await registered.plane()
     await registered.world.assign("")
     async with registered.playing():
@@ -677,7 +679,7 @@ async def a_registration_of_the_reference(registered: Registered) -> tuple[Order
 
 @pytest.mark.row("S30")
 @pytest.mark.parametrize("known", [True, False], ids=["with its status", "without its status"])
-async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_to_the_owners(
+async def test_order_from_cobaltcore_is_taken_over_by_writing_only_owner_references(
     registered: Registered, known: bool
 ) -> None:
     """A foreground deletion would remove objects without another owner, even while the order is paused."""
@@ -717,7 +719,7 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
 
 
 @pytest.mark.row("S30")
-async def test_and_back_what_we_leave_is_what_the_reference_would_write(registered: Registered) -> None:
+async def test_our_children_match_what_cobaltcore_would_write(registered: Registered) -> None:
     """Names and fields match, except for the project's tag and the ids recorded on User and Service.
 
     CobaltCore's applies remove those, and K-ORC tracks the resources by id. CobaltCore ignores

@@ -35,7 +35,7 @@ def status_only(asked: list[str]) -> bool:
 
 
 @pytest.mark.row("S01")
-async def test_a_vanished_order_ends_quietly_and_no_other_error_reads_so(registered: Registered) -> None:
+async def test_only_a_missing_order_counts_as_gone_and_other_read_errors_are_raised(registered: Registered) -> None:
     ref = OrderRef(kind="KeystoneService", cluster="", namespace=registered.world.order_ns, name="nobody")
     for step in (registered.world.orders.admit, registered.world.orders.examine):
         assert (await run(step, ref)).state is State.GONE
@@ -61,7 +61,7 @@ async def test_a_vanished_order_ends_quietly_and_no_other_error_reads_so(registe
 
 
 @pytest.mark.row("S02", "S03", "S04")
-async def test_a_dangling_plane_is_named_on_declared_blocks_and_heals(registered: Registered) -> None:
+async def test_missing_plane_is_reported_on_declared_blocks_and_the_order_recovers(registered: Registered) -> None:
     ref = await registered.order(catalog=None)
     await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ControlPlaneNotFound")
@@ -82,7 +82,9 @@ async def test_a_dangling_plane_is_named_on_declared_blocks_and_heals(registered
 
 
 @pytest.mark.row("S05", "S06")
-async def test_an_unlisted_namespace_gets_nothing_and_is_told_the_field(registered: Registered) -> None:
+async def test_unlisted_namespace_gets_no_children_and_a_message_naming_the_planes_field(
+    registered: Registered,
+) -> None:
     await registered.plane(listed=False)
     ref = await registered.order()
     audit = Audit(registered.world.stack)
@@ -111,7 +113,7 @@ async def test_an_unlisted_namespace_gets_nothing_and_is_told_the_field(register
 
 
 @pytest.mark.row("S06")
-async def test_the_planes_own_and_its_services_namespaces_may_register(registered: Registered) -> None:
+async def test_planes_own_namespace_and_its_service_namespaces_are_allowed(registered: Registered) -> None:
     await registered.plane(listed=False)
     own = await registered.order("own", namespace=registered.world.plane_ns, account=None)
     dedicated = await registered.order("dedicated", account=None)
@@ -123,7 +125,9 @@ async def test_the_planes_own_and_its_services_namespaces_may_register(registere
 
 
 @pytest.mark.row("S08", "S27")
-async def test_an_unready_admin_credential_is_waited_for_and_keeps_what_is_known(registered: Registered) -> None:
+async def test_unready_admin_credential_makes_the_order_wait_and_keeps_its_status_fields(
+    registered: Registered,
+) -> None:
     await registered.plane(credential=False)
     ref = await registered.order()
     await registered.world.reconcile(ref)
@@ -144,7 +148,7 @@ async def test_an_unready_admin_credential_is_waited_for_and_keeps_what_is_known
 
 
 @pytest.mark.row("S07", "S13", "S03")
-async def test_what_was_taken_out_of_a_frozen_order_is_swept_when_it_thaws(registered: Registered) -> None:
+async def test_block_removed_from_a_frozen_order_is_deleted_once_consent_returns(registered: Registered) -> None:
     """A gate reports NotDeclared for the removed block at once, which does not prove that it was swept."""
     await registered.plane()
     ref = await registered.ready()
@@ -172,7 +176,7 @@ async def test_what_was_taken_out_of_a_frozen_order_is_swept_when_it_thaws(regis
 
 
 @pytest.mark.row("S28")
-async def test_a_definition_that_is_missing_releases_no_finalizer(registered: Registered) -> None:
+async def test_missing_controlplane_crd_releases_no_finalizer(registered: Registered) -> None:
     """`404` for the kind is not `404` for the plane."""
     await registered.plane()
     ref = await registered.ready()
@@ -218,7 +222,7 @@ async def stored_before_the_rules(registered: Registered, name: str) -> OrderRef
 
 
 @pytest.mark.parametrize("length", [63, 64, 210])
-async def test_a_name_that_is_no_label_value_is_said_creates_nothing_and_goes_at_once(
+async def test_name_too_long_for_a_label_is_reported_creates_nothing_and_is_deleted_at_once(
     registered: Registered, length: int
 ) -> None:
     await registered.plane()
@@ -282,7 +286,7 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(registered
 
 @pytest.mark.row("P16")
 @pytest.mark.parametrize("where", ["order", "plane"])
-async def test_a_served_order_that_is_paused_is_looked_at_and_not_repaired_nor_rotated_nor_deleted(
+async def test_paused_order_is_observed_but_not_repaired_rotated_or_torn_down(
     registered: Registered, where: str
 ) -> None:
     await registered.plane()
@@ -306,7 +310,7 @@ async def test_a_served_order_that_is_paused_is_looked_at_and_not_repaired_nor_r
 
 
 @pytest.mark.row("P16")
-async def test_a_pause_that_comes_after_the_look_holds_the_first_write_of_every_step(registered: Registered) -> None:
+async def test_pause_after_the_order_was_read_blocks_the_first_write_of_every_step(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.order()
     inputs = await registered.world.inputs(ref)
