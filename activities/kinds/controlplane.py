@@ -65,7 +65,7 @@ async def probe_plane(ctx: StepContext) -> Decision:
             manifests.probe(children),
             manifests.search(children),
             manifests.record(children),
-            manifests.refusal(children),
+            manifests.refusal_record(children),
             manifests.domain(children),
         )
         probing = await _probing(ctx, source, values, projection.seen)
@@ -221,7 +221,7 @@ async def _has_children(ctx: StepContext) -> bool:
 
 async def _lift_refusal(ctx: StepContext, probing: Probing, projection: Projection) -> None:
     """Deletes the record of a refused login once the login has changed, or after a `resync`, so that it is probed."""
-    refusal = manifests.refusal(ctx.children)
+    refusal = manifests.refusal_record(ctx.children)
     if ctx.guard is None or projection.seen.of(refusal) is None:
         return
     if probe.is_refused(probing, projection.seen) and not ctx.inputs.resync:

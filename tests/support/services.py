@@ -1,4 +1,4 @@
-"""Runs a registration's steps one by one on the real API servers, with a plane that allows the test's namespace.
+"""Runs a KeystoneService's steps one by one on the real API servers, with a plane that allows the test's namespace.
 
 K-ORC and External Secrets are fakes. The product's code and rights are real.
 """
@@ -50,7 +50,7 @@ ACCOUNT: Object = {"project": {"name": "imaging", "create": True}, "roles": ["re
 
 
 class Registered:
-    """Registration helpers on top of a `World`."""
+    """KeystoneService helpers on top of a `World`."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -67,7 +67,7 @@ class Registered:
     async def plane(
         self, *, listed: bool = True, store: bool = True, external: bool = False, credential: bool = True, **admin: str
     ) -> None:
-        """A plane, and a tenant store where it allows registrations."""
+        """A plane, and a tenant store where it allows KeystoneServices."""
         names = {"userName": "admin", "projectName": "admin", "domainName": "Default", **admin}
         cloud = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
         korc = {
@@ -133,7 +133,7 @@ class Registered:
         return self.korc.of(kind), self.name(ref, suffix)
 
     async def children(self) -> list[tuple[str, Object]]:
-        """Everything a registration can have made, in both namespaces: kind and object."""
+        """Everything a KeystoneService can have made, in both namespaces: kind and object."""
         places = [(kind, self.world.plane_ns) for kind in OF_A_REGISTRATION]
         places += [(kind, self.world.order_ns) for kind in OF_A_REGISTRATION if kind not in KORC_KINDS]
         lists = await asyncio.gather(*(self.admin.list(*place) for place in places))
@@ -223,7 +223,7 @@ class Registered:
         return verdict
 
     async def ready(self, name: str = "images", **order: Any) -> OrderRef:
-        """Reconciles a registration until it is Ready, with the fake controllers running."""
+        """Reconciles a KeystoneService until it is Ready, with the fake controllers running."""
         ref = await self.order(name, **order)
         async with self.playing():
             await self.reconcile_until_ready(ref)

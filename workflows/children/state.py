@@ -12,7 +12,7 @@ from workflows.api.kinds import SECRET
 from workflows.api.meta import find
 from workflows.reconcile.decision import Act, Write, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, mention, reference_to
-from workflows.reconcile.ownership import Marks, difference, includes, refusal
+from workflows.reconcile.ownership import Marks, describe_foreign_child, difference, includes
 
 
 class Phase(Enum):
@@ -58,7 +58,7 @@ def foreign_or_deleting(child: Child, marks: Marks) -> ChildState | None:
     """Returns the state of an object that must not be written, because it is foreign or being deleted. Else None."""
     meta = child.metadata
     if not marks.own(meta):
-        return ChildState(phase=Phase.REFUSED, message=refusal(child.kind, meta.namespace, meta.name))
+        return ChildState(phase=Phase.REFUSED, message=describe_foreign_child(child.kind, meta.namespace, meta.name))
     if child.deleting:
         held = f" (held by {', '.join(meta.finalizers)})" if meta.finalizers else ""
         message = f"{mention(reference_to(child))} is being deleted{held}; it is created again once it is gone."

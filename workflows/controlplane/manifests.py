@@ -94,7 +94,7 @@ def record(children: Manifests, login: probed.ProbedLogin | None = None) -> dict
     return children.child(LEASE, probed.SUFFIX, {probed.RECORD: text})
 
 
-def refusal(children: Manifests, digest: str = "", message: str = "") -> dict[str, Any]:
+def refusal_record(children: Manifests, digest: str = "", message: str = "") -> dict[str, Any]:
     """Returns the Lease that records that Keystone has refused the login with this digest."""
     return children.child(LEASE, "refused-login", {LOGIN: digest, REFUSAL: message})
 

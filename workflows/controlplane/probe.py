@@ -38,7 +38,7 @@ def keystone_id(probing: Probing, seen: Seen) -> str:
 
 def is_refused(probing: Probing, seen: Seen) -> bool:
     """True if Keystone's refusal of this login is recorded."""
-    refusal = seen.of(manifests.refusal(probing.children))
+    refusal = seen.of(manifests.refusal_record(probing.children))
     return refusal is not None and refusal.metadata.annotations.get(LOGIN) == probing.digest
 
 
@@ -127,7 +127,7 @@ def _wait_for_import(probing: Probing, body: Body, seen: Seen) -> Decision | Non
 
     report = korc.latest_message(probe)
     if korc.login_refused(probe) and probing.has_password:
-        refusal = manifests.refusal(children, probing.digest, report)
+        refusal = manifests.refusal_record(children, probing.digest, report)
         recording = write(Act.APPLY, refusal, log="Keystone has refused the admin")
         return Decision(verdict=_refused(probing), writes=(recording,))
     if korc.is_retrying(probe):

@@ -18,7 +18,7 @@ from workflows.keystone.child import switch_login
 from workflows.reconcile.decision import Act, Write, write
 from workflows.reconcile.naming import CLAIMS
 from workflows.reconcile.observed import Body, Key, Seen, mention
-from workflows.reconcile.ownership import Marks, refusal
+from workflows.reconcile.ownership import Marks, describe_foreign_child
 
 PROBE_TRUST = timedelta(minutes=2)
 """The age at which a resolved probe is repeated. An import does not detect that its resource was deleted."""
@@ -113,7 +113,7 @@ def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | 
 
     meta = probe.metadata
     if not probed.marks.own(meta):
-        return ChildState(phase=Phase.REFUSED, message=refusal(probe.kind, meta.namespace, meta.name))
+        return ChildState(phase=Phase.REFUSED, message=describe_foreign_child(probe.kind, meta.namespace, meta.name))
 
     if probe.deleting:
         message = wait.deleting.format(named=named, report=korc.latest_message(probe))

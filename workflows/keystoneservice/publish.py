@@ -19,7 +19,7 @@ from workflows.logins import formats
 from workflows.reconcile.decision import Act, Decision, Write, annotate, write
 from workflows.reconcile.inherited import Inherited, outdated
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
-from workflows.reconcile.ownership import includes, refusal
+from workflows.reconcile.ownership import describe_foreign_child, includes
 from workflows.reconcile.verdict import Verdict, not_ready
 
 _STALE_PAUSE = timedelta(seconds=10)
@@ -111,7 +111,7 @@ def _check_foreign_secret(order: ServiceOrder, seen: Seen) -> Decision | None:
         return None
     if is_another_orders(order.ref, consumer.metadata):
         return _error(describe_foreign(order.ref, consumer.metadata))
-    return _error(refusal(SECRET, order.ref.namespace, delivery.consumer_name(order.ref)))
+    return _error(describe_foreign_child(SECRET, order.ref.namespace, delivery.consumer_name(order.ref)))
 
 
 def _was_fetched_for(order: ServiceOrder, consumer: Child) -> bool:

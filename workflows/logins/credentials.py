@@ -22,7 +22,7 @@ from workflows.logins.generations import Generations, Origin, Series, failed
 from workflows.logins.login import Login, decide_login, is_probed, withdraw
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.observed import Seen, reference_to
-from workflows.reconcile.ownership import refusal
+from workflows.reconcile.ownership import describe_foreign_child
 
 CHILDREN = (CREDENTIALS, PROJECTS, USERS, SECRETS)
 """The kinds of the children that application credentials need. The Projects and Users among them are probes."""
@@ -165,7 +165,7 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
     for manifest in (secret, credential):
         live = seen.of(manifest)
         if live is not None and not series.children.marks.own(live.metadata):
-            message = refusal(live.kind, live.metadata.namespace, live.metadata.name)
+            message = describe_foreign_child(live.kind, live.metadata.namespace, live.metadata.name)
             return ChildState(phase=Phase.REFUSED, message=message)
 
     if number in generations.credentials:

@@ -26,7 +26,7 @@ from workflows.keystone.revocation import LOGIN
 from workflows.logins.clouds import CACERT, DOCUMENT
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, mention
-from workflows.reconcile.ownership import includes, refusal
+from workflows.reconcile.ownership import describe_foreign_child, includes
 
 REFUSED = "c5c3.io/refused-login"
 """Annotation of the Secret: the digest of the login that Keystone has refused."""
@@ -82,7 +82,9 @@ def decide_login(
     """
     live = seen.of(login.secret)
     if live is not None and not login.children.marks.own(live.metadata):
-        return ChildState(phase=Phase.REFUSED, message=refusal(SECRET, live.metadata.namespace, live.metadata.name))
+        return ChildState(
+            phase=Phase.REFUSED, message=describe_foreign_child(SECRET, live.metadata.namespace, live.metadata.name)
+        )
     offered = live.data.get(DOCUMENT, "") if live else ""  # the fingerprint of the document that K-ORC can read now
     wanted = login.content[DOCUMENT]
     senders = _senders(login.children, seen)

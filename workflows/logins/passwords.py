@@ -19,7 +19,7 @@ from workflows.children.state import ChildState, Phase, applies
 from workflows.keystone import korc
 from workflows.reconcile.decision import Act, Write, annotate, write
 from workflows.reconcile.observed import Body, Seen, mention
-from workflows.reconcile.ownership import refusal
+from workflows.reconcile.ownership import describe_foreign_child
 from workflows.reconcile.times import rfc3339
 
 STEM = "password-v"
@@ -115,7 +115,9 @@ def decide_secret(
         message = f"Generation {number} of the password is about to be made."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, manifest),))
     if not children.marks.own(live.metadata):
-        return ChildState(phase=Phase.REFUSED, message=refusal(SECRET, live.metadata.namespace, live.metadata.name))
+        return ChildState(
+            phase=Phase.REFUSED, message=describe_foreign_child(SECRET, live.metadata.namespace, live.metadata.name)
+        )
     if live.deleting:
         return ChildState(phase=Phase.READY)
 

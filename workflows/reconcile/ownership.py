@@ -84,7 +84,7 @@ def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -
     return references
 
 
-def refusal(kind: Kind, namespace: str, name: str) -> str:
+def describe_foreign_child(kind: Kind, namespace: str, name: str) -> str:
     """The message for a foreign object that has a child's name."""
     return (
         f"The order is refusing to adopt pre-existing {kind} {namespace}/{name}: it was not created by this order, so"

@@ -1,4 +1,4 @@
-"""A registration's gates: which orders are served, how a refusal is reported, and that it stops all changes."""
+"""A KeystoneService's gates: which orders are served, how a refusal is reported, and that it stops all changes."""
 
 from __future__ import annotations
 

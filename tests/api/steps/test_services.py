@@ -1,4 +1,4 @@
-"""A whole registration on a real API server: ownership marks, teardown, cost and migration."""
+"""A whole KeystoneService on a real API server: ownership marks, teardown, cost and migration."""
 
 from __future__ import annotations
 
@@ -538,7 +538,7 @@ def eight_hex(text: str) -> str:
 
 
 class Reference:
-    """A registration as CobaltCore leaves it, built without the product's code."""
+    """A KeystoneService as CobaltCore leaves it, built without the product's code."""
 
     def __init__(self, registered: Registered, uid: str) -> None:
         self.r, self.ns, self.plane = registered, registered.world.order_ns, registered.world.plane_ns

@@ -1,4 +1,4 @@
-"""Undeclared objects with a registration's labels, restored from a backup or written by a tenant."""
+"""Undeclared objects with a KeystoneService's labels, restored from a backup or written by a tenant."""
 
 from __future__ import annotations
 

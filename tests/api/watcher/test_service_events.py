@@ -51,7 +51,7 @@ WHEN = "2026-11-30T00:00:00Z"
 
 
 class Services:
-    """Registrations in two namespaces and the children of one, all created by the test."""
+    """KeystoneServices in two namespaces and the children of one, all created by the test."""
 
     def __init__(self, place: Place) -> None:
         self.place = place
@@ -65,7 +65,7 @@ class Services:
         return await self.place.create(KEYSTONE_SERVICE, {"metadata": meta, "spec": spec})
 
     def children(self, order: Object) -> list[Object]:
-        """Everything that a registration with both blocks makes."""
+        """Everything that a KeystoneService with both blocks makes."""
         meta = order["metadata"]
         plane = {"metadata": {"name": self.place.plane, "namespace": PLANE_NAMESPACE, "uid": "p"}, "spec": {}}
         reg = ServiceOrder(

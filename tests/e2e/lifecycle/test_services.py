@@ -1,4 +1,4 @@
-"""A registration from creation through login and rotation to deletion, in the plane's namespace and in another."""
+"""A KeystoneService from creation through login and rotation to deletion, in the plane's namespace and in another."""
 
 from __future__ import annotations
 

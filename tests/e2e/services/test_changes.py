@@ -1,4 +1,4 @@
-"""Changes to a registration's spec, allow-list, roles and plane, and holds on its deletion."""
+"""Changes to a KeystoneService's spec, allow-list, roles and plane, and holds on its deletion."""
 
 from __future__ import annotations
 

@@ -175,7 +175,7 @@ async def test_collision_ends_when_the_foreign_resource_is_deleted(real_stack: S
 async def test_each_contested_name_goes_to_exactly_one_of_several_simultaneous_orders(
     real_stack: Stage, register: Register, place: Callable[..., Order]
 ) -> None:
-    """Two registrations from two namespaces, and a KeystoneProject for the same project, placed in the same moment."""
+    """Two KeystoneServices from two namespaces, and a KeystoneProject for the same project, placed at once."""
     name = unique("twin")
     twins = [
         register(name=f"{name}-{namespace}", namespace=namespace, catalog=catalog(serviceName=name),

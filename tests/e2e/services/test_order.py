@@ -1,4 +1,4 @@
-"""Registrations with special names, labels and owners, and the requests and events that one costs."""
+"""KeystoneServices with special names, labels and owners, and the requests and events that one costs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Registrations whose store or External Keystone fails, or whose children K-ORC has given up on."""
+"""KeystoneServices whose store or External Keystone fails, or whose children K-ORC has given up on."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ async def test_each_failure_of_an_external_keystone_has_its_own_reason_and_recov
 
 @pytest.mark.row("S24")
 async def test_latched_error_is_cleared_on_every_kind_of_child(real_stack: Stage, register: Register) -> None:
-    """Of an account in a domain of its own, imports and assignments included; then the registration is whole again."""
+    """The account has a domain of its own. Imports and assignments are included, and the order is Ready again."""
     domain = await real_stack.keystone.create("domains", name=unique("domain"))
     service = register(
         "latched", catalog=catalog("public"),

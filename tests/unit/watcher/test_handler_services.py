@@ -39,7 +39,7 @@ CONSUMER = "images-credentials"
 
 @pytest.fixture
 def house() -> House:
-    """Three registrations, one of them in another namespace, and a project of the first one's name; all known."""
+    """Three KeystoneServices, one of them in another namespace, and a project of the first one's name; all known."""
     house = House()
     house.handler(KEYSTONE_SERVICE).listed([order("images"), order("volumes"), order("images", "team-b")])
     house.handler(KEYSTONE_PROJECT).listed([order("images")])
@@ -70,7 +70,7 @@ def test_each_kind_has_one_stream_and_every_order_and_child_kind_is_watched() ->
 def test_keystoneservices_and_their_children_are_not_watched_on_target_clusters(house: House) -> None:
     away = {source.kind for source in sources_of(REGISTRY) if source.on_targets}
     assert not away & {KEYSTONE_SERVICE, *KORC, *DELIVERY}
-    # Secrets are watched there, because of database deliveries. A registration's labels on them are untrusted.
+    # Secrets are watched there, because of database deliveries. A KeystoneService's labels on them are untrusted.
     house.handler(SECRET, "edge-1").on_event("ADDED", part("made", of=service()))
     house.handler(SECRET, "edge-1").on_event("MODIFIED", said(SECRET, part("made", of=service()), "8"))
     assert house.changed() == set()

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.tenants import CREDENTIAL
 from tests.support.things import ABSENT, NOW, condition, conflict, stopped
-from tests.unit.workflows.services.registrations import Live
+from tests.unit.workflows.services.orders import Live
 from tests.unit.workflows.test_tenants import HOUR, children, inputs, membership
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.tenants import USER
-from tests.unit.workflows.services.registrations import DONE, Live
+from tests.unit.workflows.services.orders import DONE, Live
 from tests.unit.workflows.test_generations import Story
 from tests.unit.workflows.test_tenants import MINIMAL, children
 from workflows.api.kinds import KORC_USER, SECRET

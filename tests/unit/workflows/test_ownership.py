@@ -12,7 +12,7 @@ from workflows.api.kinds import EXTERNAL_SECRET, KORC_PROJECT, SECRET
 from workflows.api.meta import Meta
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.reconcile.naming import ownership_labels
-from workflows.reconcile.ownership import Marks, includes, owners, refusal
+from workflows.reconcile.ownership import Marks, describe_foreign_child, includes, owners
 
 OURS = ownership_labels(order())
 PREFIX = "reporting-fa5e0ba7-project-"
@@ -84,7 +84,7 @@ def test_sweep_requires_a_matching_name_as_well_as_labels() -> None:
 
 
 def test_a_refusal_names_the_object_and_the_remedy() -> None:
-    text = refusal(KORC_PROJECT, "openstack", "a")
+    text = describe_foreign_child(KORC_PROJECT, "openstack", "a")
     for part in ("Project openstack/a", "was not created by this order", "put back its labels"):
         assert part in text
 

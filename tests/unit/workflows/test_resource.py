@@ -22,7 +22,7 @@ from tests.support.things import (
     stopped,
 )
 from tests.unit.workflows.proofs import once_proved
-from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, Live, does
+from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import AccountStatus

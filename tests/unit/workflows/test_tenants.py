@@ -15,7 +15,7 @@ from pydantic import ValidationError
 from tests.support import reference_orders as given
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, labels, prefix
 from tests.support.things import NOW, plane
-from tests.unit.workflows.services.registrations import DONE, Live
+from tests.unit.workflows.services.orders import DONE, Live
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET

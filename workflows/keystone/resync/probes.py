@@ -20,7 +20,7 @@ from workflows.keystone.resync import record
 from workflows.keystone.resync.record import RecordedFinding
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, reference_to
-from workflows.reconcile.ownership import refusal
+from workflows.reconcile.ownership import describe_foreign_child
 
 _SUFFIX = f"-resync{answers.PROBE}"
 _QUESTION = "c5c3.io/question"
@@ -135,7 +135,7 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> 
     for probe in probes:
         meta = probe.metadata
         if not children.marks.own(meta):
-            return Reply(failure=refusal(probe.kind, meta.namespace, meta.name))
+            return Reply(failure=describe_foreign_child(probe.kind, meta.namespace, meta.name))
     pending = [probe for probe in probes if not _has_result(probe, seen)]
     for probe in pending:
         # K-ORC would try again by itself, but a late result may be from the other side of an outage.

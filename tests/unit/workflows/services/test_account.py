@@ -1,4 +1,4 @@
-"""Every branch of the decision for a registration's account block."""
+"""Every branch of the decision for a KeystoneService's account block."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.registration import P, account, eight_hex
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
-from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
+from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import Account, AccountStatus

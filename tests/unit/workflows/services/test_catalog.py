@@ -1,4 +1,4 @@
-"""Every branch of the decision for a registration's catalog block."""
+"""Every branch of the decision for a KeystoneService's catalog block."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.registration import P, catalog
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
-from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
+from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from workflows.api.orders.keystoneservice import Catalog
 from workflows.children.removal import Removing
 from workflows.keystoneservice import manifests

@@ -1,4 +1,4 @@
-"""A registration's names and children. Expected values are computed independently of the product."""
+"""A KeystoneService's names and children. Expected values are computed independently of the product."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ import pytest
 from tests.support.kinds import KINDS
 from tests.support.registration import P
 from tests.support.things import NOW, condition
-from tests.unit.workflows.services.registrations import Live, does
+from tests.unit.workflows.services.orders import Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.keystoneservice import delivery, manifests

@@ -1,4 +1,4 @@
-"""Removal of a registration's children: selection, order and the probes that come first."""
+"""Removal of a KeystoneService's children: selection, order and the probes that come first."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from tests.support.registration import FULL, P, everything, spec
 from tests.support.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
 from tests.unit.workflows.proofs import once_proved
-from tests.unit.workflows.services.registrations import DONE, Live, does
+from tests.unit.workflows.services.orders import DONE, Live, does
 from workflows.api.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_ENDPOINT,
@@ -233,7 +233,7 @@ def stranded(live: Live, names: tuple[str, ...]) -> Seen:
 
 
 def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") -> Live:
-    """A registration whose PushSecret is live, or has been terminating for the given time."""
+    """A KeystoneService whose PushSecret is live, or has been terminating for the given time."""
     live = whole()
     push = delivery.push_secret(live.reg, "0" * 64)
     push["spec"]["deletionPolicy"] = policy

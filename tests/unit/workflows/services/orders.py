@@ -1,4 +1,4 @@
-"""A registration's children as the API server would hold them, for pure tests of its decisions."""
+"""A KeystoneService's children as the API server would hold them, for pure tests of its decisions."""
 
 from __future__ import annotations
 
