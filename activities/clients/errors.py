@@ -49,9 +49,10 @@ class ClusterError(Failure):
 
 
 class Outage(ClusterError):
-    """A target cluster has been silent for a while.
+    """A target cluster has not responded for a while.
 
-    The workflow's back-off replaces the activity's quick retries, which would load the worker for each of its orders.
+    The activity is not retried at once, because quick retries for all of the cluster's orders would load the worker.
+    The workflow tries again after its back-off.
     """
 
 

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def nameless(content: bytes) -> Iterator[str]:
-    """Yields a path to the content. Outside Linux it falls back to a private temporary file."""
+    """Yields the path of an in-memory file with this content. Outside Linux it is a private temporary file."""
     if hasattr(os, "memfd_create"):
         number = os.memfd_create("c5c3", os.MFD_CLOEXEC)
         try:

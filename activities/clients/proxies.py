@@ -40,7 +40,7 @@ def parse(name: str, value: str, schemes: tuple[str, ...] = ("http", "https")) -
 
 
 def _variable(name: str) -> tuple[str, str]:
-    """Returns the spelling of the variable that is set, and its value without quotes."""
+    """Returns name and unquoted value of this environment variable. Its upper-case spelling takes precedence."""
     for spelling in (name.upper(), name):
         if value := os.environ.get(spelling, "").strip().strip("\"'"):
             return spelling, value

@@ -76,7 +76,7 @@ def _trusting(certificates: str) -> ssl.SSLContext:
 
 
 def _refusal_of_tls(error: BaseException) -> NoAnswer | None:
-    """Translates a failed TLS handshake, which may be any cause of this error. Returns None for other errors."""
+    """Returns `Unverified` or `DemandsCertificate` if the error, or one of its causes, is such a TLS failure."""
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, ssl.SSLCertVerificationError) and hasattr(cause, "verify_message"):
@@ -88,9 +88,10 @@ def _refusal_of_tls(error: BaseException) -> NoAnswer | None:
 
 
 async def log_in(to: Address, vhost: str, user: str, password: str, trust: Trust | None) -> None:
-    """Opens the vhost and closes it again, with the client of oslo.messaging. `trust` is None without TLS.
+    """Checks a login by opening the vhost and closing it again. Raises `Refused` or `NoAnswer`.
 
-    Like a consumer, it trusts the system's authorities only if it has no others.
+    It uses the AMQP library of oslo.messaging, so that it behaves like the order's clients. Like them, it trusts the
+    system's authorities only if `trust` has no certificates. `trust` is None without TLS.
     """
     tls: dict[str, object] | bool = False
     if trust is not None:

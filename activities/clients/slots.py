@@ -114,7 +114,10 @@ def _lookup(name: str) -> tuple[_Backend, Running]:
 
 
 def using(name: str, busy: Exception) -> AbstractAsyncContextManager[None]:
-    """Occupies a slot of the backend. Raises `busy` if it is slow and has none left. An empty name has no limit."""
+    """Occupies one of the named backend's slots during the block. An empty name has no limit.
+
+    If all its slots are taken, the activity waits for one, or raises `busy` if the backend is slow.
+    """
     return _occupying(name, busy) if name else nullcontext()
 
 
@@ -128,6 +131,7 @@ async def _occupying(name: str, busy: Exception) -> AsyncIterator[None]:
             async with asyncio.timeout(SLOW_SECONDS):
                 await backend.released.wait()
         except TimeoutError:
+            # No request has ended for that long, so the backend counts as slow without waiting for their timeouts.
             backend.slow_in_a_row = backend.limit
     begun = time.monotonic()
     with backend.used_by(user):
@@ -138,7 +142,10 @@ async def _occupying(name: str, busy: Exception) -> AsyncIterator[None]:
 
 
 async def wait_for(controller: str, event: asyncio.Event, seconds: float) -> bool:
-    """Waits for an event that the controller causes. False on a timeout, or if it is slow and has no slot left."""
+    """Waits up to `seconds` for an event that the controller causes, and returns True if it has come.
+
+    Returns False at once if the controller is slow, and other activities already occupy all of its slots.
+    """
     backend, user = _lookup(controller)
     if backend.slow and not backend.has_room(user):
         return False

@@ -97,7 +97,10 @@ async def _due(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
 
 
 async def _visit(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Body]]) -> dict[str, str]:
-    """Writes namespaces until the deadline is near, and removes them from `pending`. Returns their errors."""
+    """Writes the store of each namespace in `pending`, until the step's deadline is near.
+
+    It removes the namespaces that it has tried from `pending`, and returns the errors by namespace.
+    """
     errors = {}
     # In a fixed order, many namespaces that refuse their store would use up every step before the later ones.
     queue = random.sample(list(pending), len(pending))
@@ -125,7 +128,7 @@ async def _write_store(ctx: StepContext, bodies: Sequence[Body]) -> None:
 
 
 def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Seen) -> Removing:
-    """Returns the writes for these objects. Those of the bootstrap or of another plane are left as they are."""
+    """Returns the writes for these objects of a store. Existing objects that are not this plane's own get none."""
     return Removing(writes=writes_of([decide_declared(body, ctx.marks, seen) for body in bodies]))
 
 

@@ -55,9 +55,10 @@ async def is_being_deleted(ctx: StepContext, namespace: str) -> bool:
 
 
 async def attend(ctx: StepContext, namespace: str) -> None:
-    """Releases a deleted store, or wakes External Secrets on a failing one.
+    """Helps the plane's secret store in this namespace to become usable again.
 
-    A kind's first step calls this, because its delivery is skipped while another condition is False.
+    If the store is being deleted, the order's PushSecret stops holding it. If it is failing, External Secrets is woken.
+    A kind's first step calls this, because its delivery step is skipped while another condition is False.
     """
     try:
         store = await _read(ctx, namespace)
@@ -82,7 +83,7 @@ async def _read(ctx: StepContext, namespace: str) -> Child | None:
 
 
 def _is_served(ctx: StepContext, store: Child) -> bool:
-    """True if the product has made the store for this plane. It writes no other."""
+    """True if the product has made this store for the plane. Only such a store may be written."""
     plane = ctx.plane.metadata
     labels = {PLANE_NAME: plane.name, PLANE_NAMESPACE: plane.namespace}
     return bool(ctx.options.openbao_url) and labels.items() <= store.metadata.labels.items()

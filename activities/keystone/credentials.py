@@ -77,7 +77,10 @@ async def provision(
 
 
 async def suspend(ctx: StepContext, refusal: Verdict) -> Decision:
-    """Reports this False condition, and withdraws the user's login from K-ORC if K-ORC is still using it."""
+    """Reports this False condition, and removes the user's `clouds.yaml` from K-ORC's Secret if K-ORC is using it.
+
+    K-ORC would otherwise repeat a login that may be refused, and Keystone could lock the user out.
+    """
     async with await ctx.projection() as projection:
         await projection.get(ctx.children.child(SECRET, LOGIN))
         if projection.seen.children:
@@ -86,7 +89,10 @@ async def suspend(ctx: StepContext, refusal: Verdict) -> Decision:
 
 
 async def retire(ctx: StepContext, series: Series, status: CredentialStatus, reporting: Reporting) -> Decision:
-    """Deletes all credentials of an order that no longer declares any. The status fields go with the last one."""
+    """Deletes the application credentials of an order that no longer declares any.
+
+    The delivered credential first gets its grace period. The status fields are cleared once all credentials are gone.
+    """
     async with await ctx.projection() as projection:
         await read(ctx, projection)
         await projection.get(series.delivered)

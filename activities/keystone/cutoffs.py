@@ -44,7 +44,10 @@ async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> Progress:
 
 @implements(cutoffs.REVOKE_CREDENTIALS)
 async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> Progress:
-    """Deletes the application credentials. An undo finishes that too, or they would work again with their user."""
+    """Deletes the order's application credentials for a lockout.
+
+    `revoke --undo` finishes these deletions too, because a credential would work again once its user is enabled.
+    """
     async with await ctx.projection() as projection:
         await credentials.read(ctx, projection)
         await projection.drive(partial(grants.decide_request, ctx.children))

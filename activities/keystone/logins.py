@@ -64,7 +64,7 @@ async def authority_of(ctx: StepContext) -> str | None:
 
 
 async def _delivered_authority(ctx: StepContext) -> str:
-    """Returns the CA certificate to deliver. While the plane's is missing, that is the one delivered before."""
+    """Returns the CA certificate to deliver. While the plane's is missing, the delivered Secret keeps its own."""
     authority = await authority_of(ctx)
     if authority is not None:
         return authority

@@ -22,7 +22,10 @@ _CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
 
 @implements(AWAIT_CONSUMERS)
 async def await_consumers(ctx: StepContext) -> Removing:
-    """Waits briefly for K-ORC objects that log in with the delivered Secret, unless the consent was withdrawn."""
+    """Deletes the delivered Secret, and delays the teardown for up to ten minutes while K-ORC objects log in with it.
+
+    It does nothing if the plane is gone, or no longer consents to the order.
+    """
     ref = ctx.inputs.ref
     order = ctx.inputs.order
     plane = ctx.inputs.plane
@@ -43,24 +46,30 @@ async def read_for_removal(ctx: StepContext, projection: Projection) -> None:
 
 
 async def read_joined(ctx: StepContext, projection: Projection) -> None:
-    """Reads user, project and role of each revocation, because K-ORC cannot search without them."""
+    """Reads the role, user, group and project of each role assignment that is being revoked.
+
+    A K-ORC search for the assignment refers to these objects, and works only while they exist.
+    """
     for revoking in revocations(ctx.marks, projection.seen):
         await projection.get_missing(*revoking.joined)
 
 
 async def read_shared_user(ctx: StepContext, projection: Projection) -> None:
-    """Reads the other order's User that may report the same Keystone id as this order's, which was read before.
+    """Reads another order's User if it may stand for the same Keystone user as this order's User.
 
-    Earlier releases created a user under its child's name. Another order could ask for that name, and K-ORC then
-    adopted its user for the child. So the two Users are found by name, without a list of all Users.
+    Call it after this order's User has been read. Earlier releases created a Keystone user under the name of its child.
+    If another order had asked for that very name, K-ORC adopted that order's user. So either User leads to the other by
+    a name, and no list of all Users is needed.
     """
     user = None if ctx.inputs.plane is None else ctx.children.own(KORC_USER, "user", projection.seen)
     if user is None or not user.status.id:
         return
     namespace = ctx.plane.namespace
     name = keystone_name_key(adoption.name_of(user)).strip()
+    # This order has asked for a user name that looks like a child's name, so that child may have adopted its user.
     if name != user.metadata.name and _CHILD_NAME.fullmatch(name):
         await projection.get({"kind": KORC_USER, "metadata": {"name": name, "namespace": namespace}})
+    # The reverse case: this order's child may have adopted the user of an order that claims the child's name.
     may_have_adopted = legacy.is_nameless(user) or adoption.KEYSTONE_ID in user.metadata.annotations
     if may_have_adopted and (labels := await _claimant(ctx, user.metadata.name)):
         for other in (await ctx.management.list(KORC_USER, namespace, labels=labels))["items"]:

@@ -72,12 +72,14 @@ async def rotate_credential(ctx: StepContext) -> Decision:
     decision = decide(spec, order.generation, status, credential.target)
     if decision.request and ctx.guard is not None:
         await ctx.guard.check()
+        # The start is recorded once for each spec, so that a retry does not take the new credential for the old one.
         if status.last_triggered_generation != order.generation:
             await _record_start(ctx, live["metadata"]["resourceVersion"], decision.replaces, credential.target)
         await _record_event(ctx, "RotationNudged", f"{credential.target.title} is to be replaced.")
         await credential.request()
     if decision.replaces:
         return Decision(verdict=decision.verdict)
+    # No replacement is under way, so the fields that `_record_start` has written are cleared.
     return Decision(verdict=decision.verdict, fields={"replaces": None, "targetState": None})
 
 

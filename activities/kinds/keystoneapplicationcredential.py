@@ -105,7 +105,10 @@ async def request_credential(ctx: StepContext, generation: int) -> None:
 async def _access(
     ctx: StepContext, series: Series, member: Membership, targets: Mapping[str, Sequence[Object]]
 ) -> credentials.KorcLogin | Verdict:
-    """Returns the user's password login with which K-ORC makes credentials, or the condition while there is none."""
+    """Returns the user's password login, with which K-ORC makes credentials.
+
+    While a part of that login is missing, it returns the False condition that names the part.
+    """
     plane = ctx.plane
     if not member.project.project_name:
         message = "The KeystoneProject has no status.projectName yet."

@@ -99,7 +99,10 @@ class Passes:
 
 
 def _plane_for(kind: OrderKind, planes: Sequence[ControlPlane]) -> ControlPlane:
-    """Returns the plane that serves the kind. One of a namespace may have a Keystone, and another a database."""
+    """Returns the plane that serves this kind of order.
+
+    A namespace can have several planes, such as one with a Keystone and another with only a database.
+    """
     for plane in planes:
         if kind.gate(plane) is None:
             return plane

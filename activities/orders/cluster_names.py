@@ -122,7 +122,11 @@ class ClusterNames:
         return names - {""}
 
     async def _inherits_claim(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
-        """True if a claim under another cluster name is this order's: that name is gone, or is the same cluster."""
+        """True if this order may take over a claim that `holder` has under a different cluster name.
+
+        It may if that name is no longer registered, no longer serves this namespace, or leads to the same order. Raises
+        `AnotherName` if the cluster of that name does not answer.
+        """
         registrations = await self._registrations()
         other = _named(registrations, holder.cluster)
         own = _named(registrations, ref.cluster)
@@ -138,7 +142,10 @@ class ClusterNames:
         return match is not Match.DIFFERENT
 
     async def _match(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> Match:
-        """Reads the order through the other registration, and compares its uid. Negative answers are cached."""
+        """Reads the order through the registration `other`, to find out whether both lead to the same cluster.
+
+        `DIFFERENT` and `UNKNOWN` are cached, so that not every reconciliation asks all other clusters.
+        """
         if own.name == other.name:
             return Match.SAME
         now = time.monotonic()

@@ -138,7 +138,10 @@ class Orders:
 
     @activity.defn(name="settle")
     async def poll(self, wait: Wait) -> None:
-        """Returns once the order needs a reconciliation. Until then each attempt fails benignly, and is retried."""
+        """Returns once the order needs a reconciliation.
+
+        Until then, each attempt raises a benign error with a delay, so that Temporal's retries do the polling.
+        """
         info = activity.info()
         # Both times are the server's: a worker whose clock is wrong must not refresh too early or never.
         age = (info.started_time - info.scheduled_time).total_seconds()
@@ -228,7 +231,10 @@ class Orders:
         return admitted.model_copy(update={"found": result.outcome})
 
     async def _read_order(self, ref: OrderRef) -> _Read:
-        """Reads the order alone. An order that is not served, or not under this cluster name, counts as gone."""
+        """Reads the order without its plane.
+
+        The order counts as gone if this installation does not serve it, or serves it under another name of its cluster.
+        """
         not_served = _Read(Admitted(state=State.GONE, unknown=True))
         try:
             home = await self._home(ref)
@@ -338,7 +344,10 @@ def _is_as_before(admitted: Admitted, wait: Wait, expected: State) -> bool:
 
 
 def _broken(kind: OrderKind, result: CheckResult) -> bool:
-    """True if the check shows that the delivered credential may not work: its step, or an earlier one, is False."""
+    """True if the check shows that the delivered credential may not work.
+
+    That is the case if the condition of the delivery, or of a step that the delivery follows, is False.
+    """
     chain = {linked.condition.type for step in kind.steps if step.after for linked in (step, step.after)}
     return kind.delivers and any(not verdict.status and verdict.type in chain for verdict in result.outcome.verdicts)
 

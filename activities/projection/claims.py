@@ -36,7 +36,11 @@ async def holder_of(cluster: Cluster, namespace: str, name: str) -> str | None:
 
 
 async def rival_of_all_spellings(cluster: Cluster, wanted: Write, claimant: str) -> str | None:
-    """Returns another order that has claimed the name in every spelling, as earlier releases did for services."""
+    """Returns the other order that holds an old claim on the wanted name, or None.
+
+    A service's claim covers one spelling of its name. The claims of earlier releases cover all spellings, such as
+    `nova` and `Nova`, and are still respected.
+    """
     folded = wanted.body.get("folded", wanted.name)
     live = await cluster.get(LEASE, wanted.namespace, folded) if folded != wanted.name else None
     if live is None or EXACT in (live["metadata"].get("labels") or {}):

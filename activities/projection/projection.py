@@ -94,7 +94,10 @@ class Projection:
         await asyncio.gather(*(self._reader.get(Key.of(body)) for body in bodies))
 
     async def get_missing(self, *bodies: Body) -> None:
-        """Reads those that a list has not found, because a foreign object without the labels may have the name."""
+        """Reads by name those of these objects that have not been found yet.
+
+        A list returns only objects with the order's labels, so it misses a foreign object that has a child's name.
+        """
         await self.get(*(body for body in bodies if Key.of(body) not in self._cache.children))
 
     async def expect_missing(self, *bodies: Body) -> None:
@@ -173,13 +176,16 @@ class Projection:
                     "write limit of the step reached, continuing later", extra={"order": self._ref.workflow_id}
                 )
                 return decision
+            # The same writes in several rounds in a row mean that something undoes them.
             if rounds[-_MOST_ALIKE:] == [decision.writes] * _MOST_ALIKE:
                 self._raise_changed_back(decision.writes)
+            # Failing controllers are woken only when the decision has no writes left.
             if writes := decision.writes or self._wake_ups(seen, guard):
                 rounds.append(writes)
                 await writer.perform(writes)
             elif not decision.linger:
                 if waited:
+                    # The controller has finished in time, so it no longer counts as slow.
                     slots.completed(self._subscriptions.backend)
                 return decision
             elif await self._subscriptions.change(until):

@@ -43,7 +43,10 @@ class Subscriptions:
 
     @property
     def backend(self) -> str:
-        """Names the controllers that the step waits for, for `slots`. Each plane has its own servers behind them."""
+        """Returns the name under which `slots` counts this step's waits: the watched API groups and the plane.
+
+        The name has the plane's namespace, so that an outage of one plane's servers does not limit other planes.
+        """
         watched = sorted({scope.kind.group for scope in self._open if scope.kind.group})
         return f"{', '.join(watched) or 'Secrets'} for {self._plane_namespace}"
 
@@ -115,7 +118,10 @@ class Subscriptions:
 
 
 async def _optional(read: Awaitable[object], seconds: float) -> None:
-    """Awaits a read that only serves a wait. If it fails, a later reconciliation continues."""
+    """Awaits a read for at most `seconds`, and ignores its failure.
+
+    The read only helps the step to wait for a controller. Without it, a later reconciliation continues the work.
+    """
     try:
         async with asyncio.timeout(seconds):
             await read

@@ -24,7 +24,7 @@ class Retries:
 
 
 class Waker:
-    """Applies each controller's policy to the order's own children. `removing` is True for a deleted order."""
+    """Finds the order's children whose failing controller is to be woken. `removing` is True for a deleted order."""
 
     def __init__(self, declared: Iterable[Children], marks: Marks, retries: Retries, *, removing: bool) -> None:
         self._controllers = {children.resource: children.controller for children in declared}

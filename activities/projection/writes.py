@@ -68,6 +68,7 @@ class Writer:
                     await self._claim(write)
                 case Act.CREATE:
                     await self._create(write)
+                # The object was only assumed to be missing, and an apply could change a foreign object of that name.
                 case Act.APPLY if write.key in self._cache.unread:
                     await self._create(write)
                 case Act.APPLY:
@@ -128,7 +129,10 @@ class Writer:
             self._log("child changed", write)
 
     async def _delete(self, write: Write, live: Child) -> None:
-        """Deletes the child unless it has changed since it was read. Its controller may have begun with it by then."""
+        """Deletes the order's child, unless it has changed since it was read.
+
+        A change may mean that its controller has begun to create the resource, so the step has to decide again.
+        """
         meta = live.metadata
         if live.deleting or not self._marks.own(meta):
             return
@@ -187,7 +191,10 @@ def _at_version(body: Object, version: str) -> Object:
 
 
 async def apply_onto(cluster: Cluster, kind: Kind, body: Object, uid: str | None) -> Object:
-    """Applies to the object with this uid, or without force if none was read. Raises `Conflict` if it was replaced."""
+    """Applies the manifest to the object with this uid, and raises `Conflict` if that object was replaced.
+
+    `uid` is None if no object was found. The apply is then not forced, so it overwrites no other manager's fields.
+    """
     if uid is not None:
         body = {**body, "metadata": {**body["metadata"], "uid": uid}}
     return await cluster.apply(kind, body, force=uid is not None)

@@ -79,7 +79,7 @@ class StepContext:
 
     @property
     def children(self) -> Manifests:
-        """Builds the children in the plane's namespace, without owner references."""
+        """Returns the builder of the manifests for the children in the plane's namespace. They get no owner."""
         return Manifests(self.marks, self.plane)
 
     @property

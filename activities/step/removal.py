@@ -49,6 +49,7 @@ async def _run_in_order(ctx: StepContext, stages: Sequence[Delete | Stage], func
         if not removing.left:
             continue
         left += removing.left
+        # A poll has found work that only a reconciliation can do, so it need not read the later stages.
         if ctx.guard is None and (removing.writes or ctx.retries.due):
             return Remains(left=left, due=True)
         if removing.blocks:
@@ -88,6 +89,7 @@ async def _delete(ctx: StepContext, stage: Delete, functions: Functions) -> Remo
     async with await ctx.projection(may_lack=may_lack) as projection:
 
         async def sweep() -> Removing:
+            # Some controllers need more objects than the children to decide whether a deletion is safe.
             for controller in dict.fromkeys(children.controller for children in stage.children):
                 if controller in functions:
                     await functions[controller](ctx, projection)

@@ -20,7 +20,10 @@ class Screen:
     needs_inspection: bool = False
 
     def admit(self, child: Child) -> bool:
-        """Returns False if the child is to be hidden from the step. Sets `needs_inspection` at a probe or a finding."""
+        """Returns False for a probe of the inspection, which the step must not receive.
+
+        It sets `needs_inspection` if the child is such a probe, or has a finding.
+        """
         if self.inspection is None or not self.marks.own(child.metadata):
             return True
         inspector = self.inspection.inspector

@@ -134,7 +134,10 @@ class ControlPlane(Model):
 
     @property
     def keystone_bundle(self) -> tuple[str, SecretKeyRef]:
-        """Path and value of the field that names Keystone's CA. A Keystone on the management cluster has none."""
+        """Returns the spec's field that names the Secret with Keystone's CA, as its dotted path and its value.
+
+        The value is empty for a Keystone that the plane runs on the management cluster.
+        """
         keystone = self.spec.services.keystone
         if self.external:
             return "spec.services.keystone.external.caBundleSecretRef", keystone.external.ca_bundle_secret_ref

@@ -108,7 +108,7 @@ class Lockout(Model):
     since            when `undo` last changed; a repeated command keeps it
     requested        when the command ran last
     report           None until the worker has answered this request
-    intact           the `version_of` each paused order that had all it ordered before the lockout
+    intact           `uid/generation` of each paused order that was fully provisioned before the lockout
     unready          uid and reason of each order that lacked something before; None until they are recorded
     """
 
@@ -127,7 +127,7 @@ class Lockout(Model):
 
     @classmethod
     def of(cls, lease: Mapping[str, Any]) -> Self | None:
-        """Parses a lockout's Lease. Returns None if it has no valid request, or is not where its request belongs."""
+        """Parses a lockout's Lease. None if its request is invalid, or implies a different Lease name or namespace."""
         meta = lease["metadata"]
         annotations = meta.get("annotations") or {}
         try:

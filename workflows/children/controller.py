@@ -25,7 +25,7 @@ Keeps = Callable[[str], bool]
 
 @dataclass(frozen=True, kw_only=True)
 class Sweep:
-    """Describes one removal of children to the policies of their controllers.
+    """Describes one removal of children. The methods of `Controller` receive it to decide on each child.
 
     leaving  the children to remove
     plane    None if it is gone
@@ -74,7 +74,7 @@ class Controller:
         return ChildState(phase=Phase.READY)
 
     def needs(self, child: Child) -> set[str]:
-        """Returns the names of other children that must stay until this child may be deleted."""
+        """Returns the names of other children that must be kept for as long as `may_delete` refuses this child."""
         return set()
 
     def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
@@ -106,7 +106,11 @@ class Controller:
 
 
 class Retrying(Controller):
-    """The policy for a controller that sets `Ready` to False when it fails, and then pauses longer each time."""
+    """Decides when to wake a controller that is failing on a child, and pauses longer after each failure.
+
+    It is for controllers that report a failure by setting the child's `Ready` to False. A deleted child that still
+    exists counts as failing too. Children are deleted at once, as in the base class.
+    """
 
     def failed_at(self, child: Child) -> datetime | None:
         if child.deleting:

@@ -21,9 +21,9 @@ class Beside(Enum):
 
 @dataclass(frozen=True)
 class Children:
-    """Declares that an order has children of one kind in one place. A change to any of them has it reconciled.
+    """Declares that an order has children of one kind in one place. The order is reconciled when one changes.
 
-    controller  the policy for deleting them
+    controller  decides when they may be deleted, and when their controller is woken
     name        returns the name of the only child. Without it, children are found by the order's labels
     optional    the cluster need not serve the kind, and then has no such children
     """

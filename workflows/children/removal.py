@@ -75,6 +75,7 @@ def decide_removal(
         elif (state := controller.may_delete(child, sweep)).ready:
             writes.append(_delete(child, marks))
         else:
+            # `leaving` has dependents first, so the children that this one needs are still to come, and are skipped.
             needed |= controller.needs(child)
             writes += [new for new in state.writes if new not in writes]  # children may wait for the same write
             left.append(f"{mention(body)} to be deleted: {state.message}")

@@ -63,7 +63,10 @@ class Attempts:
         return {self.time_key: rfc3339(now), self.count_key: str(self._count(child, now) + 1)}
 
     def go_on(self, child: Child, now: datetime, failed_at: datetime | None) -> bool:
-        """True if the controller is failing on the child, and the failure is younger than about four hours."""
+        """True if the attempts are to continue at the full rate, because the controller's failure is recent.
+
+        It is False without a failure, and after about four hours of failing, or as many attempts as take that long.
+        """
         if failed_at is None or now - failed_at > _FORGOTTEN_AFTER:
             return False
         return self._count(child, now) < _FORGOTTEN_AFTER_ATTEMPTS

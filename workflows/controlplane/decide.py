@@ -52,6 +52,7 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
 
     is_another = _is_another_keystone(probing, keystone_id, seen)
     is_accepted = probing.plane.metadata.annotations.get(ACCEPT) == keystone_id
+    # The children's resources are in the former Keystone, so a move needs a person's approval.
     if is_another and probing.has_children and not is_accepted:
         message = _describe_another_keystone(probing, keystone_id, seen)
         return probe.until_next_probe(probing, manifests.search(children), seen, reasons.KEYSTONE_MISMATCH, message)
@@ -145,7 +146,7 @@ def _check_domain(probing: Probing, seen: Seen) -> Verdict | None:
 
 
 def _former_domain(probing: Probing, seen: Seen) -> str:
-    """Returns the name of the domain that the plane has been using, or an empty string if it may still get any."""
+    """Returns the name of the admin domain that the plane has been using. Empty if the spec may still change it."""
     domain = seen.of(manifests.domain(probing.children))
     if domain is not None:
         if imported_name := domain.status.resource.get("name"):

@@ -130,7 +130,7 @@ def values_of(plane: ControlPlane, source: LoginSource, bundle: str) -> LoginVal
 
 
 def has_other_url(plane: ControlPlane, document: str) -> bool:
-    """True if a cloud of K-ORC's present `clouds.yaml` has another URL than the spec."""
+    """True if this `clouds.yaml` has clouds, and none of them has the Keystone URL of the plane's spec."""
     try:
         entries = _mapping(yaml.safe_load(document), "clouds").values()
     except (yaml.YAMLError, ValueError, RecursionError):
@@ -158,7 +158,7 @@ def check_korcs_secrets(children: Manifests, content: Mapping[str, str], seen: S
 def secret_writes(
     children: Manifests, bodies: tuple[Body, ...], content: Mapping[str, str], seen: Seen
 ) -> tuple[Write, ...]:
-    """Returns the writes that give these Secrets the content. One without the plane's labels is never written."""
+    """Returns the writes that give these Secrets the content. A Secret that is not the plane's own is skipped."""
     writes = []
     for body in bodies:
         live = seen.of(body)
@@ -250,7 +250,7 @@ def _disagreement(plane: ControlPlane, document: str) -> str:
 
 
 def _other_interface(plane: ControlPlane, document: str) -> str:
-    """Compares the document's interface with the spec, and returns a fault in the form of `_disagreement`."""
+    """Returns the end of an error message if the interface in this `clouds.yaml` is not the spec's. Else empty."""
     # K-ORC reads `endpoint_type`, and ignores `interface`.
     interface = _text(_cloud(plane, document).get("endpoint_type")).removesuffix("URL") or "public"
     if interface == plane.endpoint_type:

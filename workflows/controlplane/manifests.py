@@ -67,7 +67,9 @@ def korcs_logins(children: Manifests) -> tuple[dict[str, Any], ...]:
 
 
 def probes_login(children: Manifests, digest: str) -> dict[str, Any]:
-    """Returns the Secret from which the login with this digest is probed. Afterwards it keeps the probed CA.
+    """Returns the Secret with which K-ORC logs in to probe the admin login that has this digest.
+
+    The Secret stays after a successful probe, because orders read Keystone's CA certificate from it.
 
     Its name has the login's digest, so neither K-ORC's cache nor an order can take one login for another.
     """
@@ -79,7 +81,10 @@ def domain(children: Manifests) -> dict[str, Any]:
 
 
 def probe(children: Manifests, digest: str = "", keystone_id: str = "") -> dict[str, Any]:
-    """Returns the import of the role `admin` by its recorded id. Unlike a search, it reports why it fails."""
+    """Returns the import that probes the admin login, by looking up the role `admin` under the id `keystone_id`.
+
+    It comes before `search`, because K-ORC reports why an import by id fails. Without an id it asks for `NO_ROLE`.
+    """
     return _probe(children, "admin-login", digest, {"id": keystone_id or NO_ROLE})
 
 

@@ -67,7 +67,7 @@ def decide_pending(probing: Probing, seen: Seen) -> Decision:
 
 
 def until_next_probe(probing: Probing, probe: Body, seen: Seen, reason: str, message: str) -> Decision:
-    """Returns a False condition, and deletes the probes once this one is a minute old.
+    """Returns a False condition. Once `probe` is a minute old, it also deletes all probes, so that new ones follow.
 
     New probes are quicker than K-ORC's own retries, whose pauses grow to 1,000 seconds.
     """
@@ -138,7 +138,10 @@ def _wait_for_import(probing: Probing, body: Body, seen: Seen) -> Decision | Non
 
 
 def _failing(probing: Probing, body: Body, seen: Seen, reason: str, message: str) -> Decision:
-    """Reports a failed probe. A True condition stays for a minute, because a False one stops all orders."""
+    """Reports a failed probe as False, but only after a minute if the condition is True now.
+
+    The delay bridges a short outage, because a False condition stops all orders of the plane.
+    """
     if last_success_holds(probing, seen) and seen.now < _end_of_patience(body, seen):
         return Decision(verdict=working(probing, seen, requeue_after=WAIT_SECONDS))
     return until_next_probe(probing, body, seen, reason, message)

@@ -29,15 +29,18 @@ _UNTIL_NEXT_RESULT = {*korc.CLASSES, reasons.KEYSTONE_MISMATCH}
 
 @dataclass(frozen=True, kw_only=True)
 class Probing:
-    """Describes the login that the plane's spec asks for now, and what the step has read about the plane.
+    """Holds the input of the decisions on `AdminCredentialReady`.
+
+    "The login" is the admin login that the plane's spec and its Secret describe now. It may differ from the recorded
+    login, which is the last to have passed a probe.
 
     digest        identifies the login
-    for_korc      the fingerprints of the values of K-ORC's Secrets
-    for_probe     the fingerprints of the values of the probe's Secret
-    is_korcs      the login's source is the Secret that K-ORC reads
-    before        the plane's present condition
+    for_korc      the fingerprints of the values that K-ORC's Secrets get once the login has passed its probe
+    for_probe     the fingerprints of the values that the probe's Secret is to have
+    is_korcs      the login comes from the Secret that K-ORC itself reads, so an edit reaches K-ORC before any probe
+    before        `AdminCredentialReady` as the plane's status has it
     has_children  K-ORC has users, projects or services in the plane's namespace
-    has_moved     no login is recorded, and K-ORC's present one has another URL
+    has_moved     no login is recorded, and the `clouds.yaml` that K-ORC uses has a different URL than the plane's spec
     """
 
     children: Manifests
@@ -81,7 +84,11 @@ def last_success_holds(probing: Probing, seen: Seen) -> bool:
 
 
 def while_probing(probing: Probing, seen: Seen, message: str, *writes: Write) -> Decision:
-    """Returns these writes with the result of the last probe. Without such a result, the condition has `message`."""
+    """Returns a decision with these writes, for the time in which the current probe has no result yet.
+
+    The condition keeps the result of the previous probe. If there is none, or it is outdated, the condition is False
+    with `message`.
+    """
     before = probing.before
     if last_success_holds(probing, seen):
         verdict = working(probing, seen, requeue_after=WAIT_SECONDS)
@@ -93,7 +100,10 @@ def while_probing(probing: Probing, seen: Seen, message: str, *writes: Write) ->
 
 
 def _is_lifted_refusal(probing: Probing, before: Condition) -> bool:
-    """True if the last result was a refused password. It is outdated: a change or a `resync` has led to this probe."""
+    """True if the condition `before` reports a refused password, which the current probe makes outdated.
+
+    A refused password is probed again only after the login has changed, or after a `resync`.
+    """
     return probing.has_password and before.reason == korc.AUTHENTICATION_FAILED
 
 

@@ -18,8 +18,8 @@ class Inspector:
     """Declares the activity that inspects one external system, such as Keystone. Several kinds may share it.
 
     activity     the activity type
-    summary      its name in the Temporal UI and in the message of a failure
-    is_probe     True for its own children. The steps do not receive them, because they would remove them as undeclared
+    summary      its name in the message of a failure
+    is_probe     True for a child that the inspection has made. Steps would remove it as undeclared, so it is hidden
     has_finding  True for a child on which it has recorded a finding
     """
 

@@ -36,7 +36,7 @@ def _default_marks(order: OrderRef, _uid: str) -> Marks:
 
 
 def own_claim(_ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None = None) -> str:
-    """Returns the name of a Lease that only records the order's cluster, as `Identity.claim`.
+    """Returns the name of a Lease that only records the order's cluster. A kind passes this as `Identity.claim`.
 
     It is for the kinds that claim no name in Keystone. Their step creates the Lease by `ctx.record_cluster()`.
     """
@@ -48,8 +48,8 @@ class Identity:
     """The functions by which an order recognizes what it has made.
 
     marks  returns the labels and name prefix of the children, given the order and its uid
-    keeps  returns a test for the names of the children that spec and status declare. The watcher signals the order
-           when it has any other child
+    keeps  returns a function that is True for the name of each child that spec and status declare. The watcher signals
+           the order when it has any other child
     ids    returns the external ids in an order's status, by the kind of their child
     claim  returns the name of the order's claim, by which it finds its children after its cluster is renamed
     cites  returns the ids of other owners' resources that the status names. Their deletion signals the order

@@ -14,17 +14,18 @@ Spec = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class Reference:
-    """A reference from one order to another in the same namespace.
+    """A reference from one order (the source) to another in the same namespace (the target).
 
     Usually the source names its target, as `userRef` does. With `shared` or several `fields`, the targets are the
     orders with the same values instead, such as the role assignments with a credential's `userRef` and `projectRef`.
 
     fields  the dotted paths in the source's spec
-    shared  the paths in the target's spec that must have the same values. With several `fields`, these are the default
+    shared  the paths in the target's spec that must have the same values. With several `fields`, it defaults to them
     hold    the reason that a deleted target reports while a source exists; empty if its deletion does not wait
-    noun    what the target is to the source, such as "project", for that message
+    noun    what the target is to the source, such as "project", for the message of a waiting deletion
     why     a further sentence for that message
-    only    True if the deletion of the named target has to wait, given all targets with its values. By default it has
+    only    limits which deletions wait. It receives the deleted target's name and all targets with the same values,
+            and returns True if that target has to wait. Without it, every target waits
     """
 
     source: Kind

@@ -47,7 +47,9 @@ async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute) -> Out
 
 
 def _with_earlier_wait(earlier: Outcome, verdict: Verdict) -> Verdict:
-    """Adds date, requeue and message of an earlier True verdict on the same condition, if that one waits.
+    """Returns `verdict` merged with the True verdict that an earlier step has returned for the same condition.
+
+    The earlier verdict's date, requeue and message are carried over, provided that it has a date or a requeue.
 
     For example, the scheduled rotation of a password must not be lost when the delivery reports after it.
     """

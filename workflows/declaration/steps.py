@@ -23,7 +23,7 @@ class ConditionType:
     metric      the label `sub_reconciler` of the steps that report on it
     error       its reason when a step fails
     invalid     its reason when the order's name cannot be served; `error` by default
-    undeclared  its outcome if the spec leaves out the block that it is about, else None
+    undeclared  returns its outcome if the spec omits its block, such as `spec.catalog`, and otherwise None
     applies     False if an order with this spec has neither the condition nor its steps
     """
 

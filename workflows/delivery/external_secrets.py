@@ -66,7 +66,10 @@ class Preflight(NamedTuple):
 
 
 def preflight(body: Body, live: Child, subject: str, now: datetime) -> Preflight:
-    """Reads the preflight of a PushSecret or an ExternalSecret. `subject` identifies the credential to be replaced."""
+    """Returns the state of the trial sync that precedes a rotation, from the live PushSecret or ExternalSecret.
+
+    `subject` identifies the credential to be replaced. A sync that was requested for another subject does not count.
+    """
     unix_now = int(now.timestamp())
     synced = live.status.synced_resource_version
     request = annotate(body, PREFLIGHT, f"{subject}/{unix_now}/{synced}")

@@ -33,7 +33,7 @@ class Terms:
     """The parts of an order that govern its rotation.
 
     delivered  the Secret in the order's namespace, which clients read
-    declared   the generation in the spec. It is a minimum: a higher one stays
+    declared   the generation in the spec. It is a minimum, so a live generation above it is not replaced
     """
 
     children: Manifests
@@ -229,7 +229,10 @@ class Overlap:
         return expiry is not None and expiry <= self.seen.now
 
     def is_unusable(self, number: int) -> bool:
-        """True if the generation has lost its Secret or has expired. A successor is then deleted and made again."""
+        """True if the generation's child exists, but has lost its Secret or has expired.
+
+        If that generation is not live yet, `kept` leaves it out, so it is deleted and made again.
+        """
         if number not in self.credentials or self.failed(number):
             return False
         return not self.has_secret(number) or self.expired(number)
@@ -249,7 +252,10 @@ class Overlap:
         return self._with(previous_delete_at=min(self.status.previous_delete_at or latest, latest))
 
     def _with_delivered_as_live(self) -> Self:
-        """Repeats the switch that the status has missed. The newest older generation that works gets a grace period."""
+        """Returns a copy in which the delivered generation is live, for a status that has missed that rotation.
+
+        The newest older generation that still works gets a grace period.
+        """
         older = [number for number in self.credentials if number < self.delivered and not self.ended(number)]
         switched_at = self.seen.now
         if not self.live:  # the status has lost the time of the last rotation too

@@ -59,7 +59,10 @@ def describe_deleted(store: Child) -> str:
 
 
 def describe_pause(store: Child) -> str:
-    """Returns the advice for making External Secrets check a store again, if the product may not write that store."""
+    """Returns a sentence on when External Secrets checks a failing store again, and how a person can hasten that.
+
+    It is for stores that the product may not write, and so cannot wake.
+    """
     command = f"{_kubectl('annotate', store)} --overwrite force-sync=$(date +%s)"
     return f"External Secrets checks it again within seven minutes, or at once after `{command}`."
 

@@ -73,7 +73,10 @@ def new_requests(order: DatabaseOrder, seen: Seen) -> dict[str, str]:
 
 
 def must_revoke(order: DatabaseOrder, seen: Seen) -> bool:
-    """True until the ExternalSecret records the requested revocation. A second one would end the new credential."""
+    """True if the order requests a revocation that the ExternalSecret does not record as done.
+
+    The record prevents a second revocation, which would end the new credential too.
+    """
     return bool(order.revokes) and order.revokes != _recorded(order, seen, REVOKED_UP_TO)
 
 

@@ -170,7 +170,8 @@ def mariadb(order: DatabaseOrder) -> Body:
 def database(order: DatabaseOrder, live: Child | None = None) -> Body:
     """Returns the Database. It is in the MariaDB's namespace, because mariadb-operator looks for the server there.
 
-    live  the existing Database. Its character set is immutable; retry interval and `SCHEMA_HASH` are not worth a write
+    live  the existing Database, if any. The manifest then keeps its character set and collation, which are immutable.
+          It also keeps its retry interval and adds no label `SCHEMA_HASH`, because neither is worth a write
     """
     initial = {"characterSet": schema.CHARACTER_SET, "collate": schema.COLLATION, "retryInterval": "30s"}
     if live is not None:

@@ -121,7 +121,10 @@ def _set_policy(spec: MariaDBDatabaseSpec, database: Child, fate: Fate) -> tuple
 
 
 def describe_unrevoked(role: str) -> str:
-    """Names a role whose users cannot be dropped. The text quotes no error, because each change is a status write."""
+    """Returns what a deletion waits for while OpenBao cannot drop the users of this role.
+
+    The text omits OpenBao's error, because each change of the text would cause a status write.
+    """
     return (
         f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
         f" answer; if it is gone for good, run `bao lease revoke -force -prefix {creds_path(role)}`"

@@ -36,9 +36,10 @@ def _upcoming(spec: Spec, status: Mapping[str, Any]) -> NextRotation:
 
 
 def _keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
-    """Returns the test for a child that the order still needs: the Vhost, and the generations in its status.
+    """Returns a function that is True for the name of a child that the order still needs.
 
-    Every change of another child is a reason to reconcile.
+    Those are the Vhost and the generations in the order's status. Every change of any other child has the order
+    reconciled.
     """
     users = users_in(order.status)
     prefix = topology.marks(ref, "").prefix

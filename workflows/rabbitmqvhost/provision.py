@@ -52,12 +52,14 @@ def _decide_users(users: Users, vhost: Obstacle | None) -> Decision:
     if wanted != users.live:
         successor = _check_successor(users, wanted, vhost)
         if successor is None:
+            # The switch waits until the new user's login works, so that clients never receive a password that fails.
             users = users.switched(wanted, users.seen.now).recovered()
     live = _check_live(users, successor)
 
     still_in_use = {number for number, old in users.old_users.items() if old.keep}
     kept = users.kept(wanted) | users.newer_than_backup | still_in_use
     removing = Removing()
+    # Without a working broker, the operator could release a child and leave its user in place.
     if _check_broker(terms) is None:
         removing = removal.decide_users(terms.topology, kept, terms.answers, users.seen)
     if not removing.left:
@@ -265,7 +267,7 @@ def _describe_older_users(users: Users) -> list[str]:
 
 
 def _has_user_to_end(users: Users) -> bool:
-    """True if an older user has no right to exist any more, and a later reconciliation has to remove it."""
+    """True if an older user is no longer to be kept, so that a later reconciliation has to remove it."""
     if users.previous and not users.in_grace:
         return True
     if any(not old.keep for old in users.old_users.values()):

@@ -34,7 +34,10 @@ from workflows.reconcile.observed import Seen, mention, reference_to
 
 
 def decide_users(topology: Topology, kept: Collection[int], answers: Answers, seen: Seen) -> Removing:
-    """Removes all generations but the kept ones, and the strays. Call it only if the broker has answered."""
+    """Decides on removing the generations that are not in `kept`, and the order's users that have no child (strays).
+
+    Call it only if the broker has answered.
+    """
     children = topology.children
     users = children.generations(BROKER_USER, USER, seen)
     strays = children.generations(BROKER_USER, STRAY, seen)

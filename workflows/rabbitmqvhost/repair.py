@@ -30,7 +30,7 @@ _REDECLARE_PAUSE = timedelta(seconds=30)
 
 @dataclass(frozen=True)
 class Obstacle:
-    """Keeps the vhost or a user from working. It has the reason and message to report, and the writes that may help."""
+    """Describes what keeps the vhost or a user from working: a reason, a message, and the writes that may help."""
 
     reason: str
     message: str
@@ -102,7 +102,10 @@ def lost_at(vhost: Child | None) -> datetime | None:
 
 
 def _redeclare(body: Body, seen: Seen) -> tuple[Write, ...]:
-    """Changes an annotation of the child, so that the operator declares it again. A pause follows each change."""
+    """Returns the patch that makes the topology operator declare this child in the broker again.
+
+    It returns nothing if the child is missing, or was patched for that purpose within `_REDECLARE_PAUSE`.
+    """
     live = seen.of(body)
     if live is None:
         return ()

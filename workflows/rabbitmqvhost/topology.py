@@ -77,7 +77,10 @@ class Topology:
         return self._child(BROKER_VHOST, "vhost", {"name": self.vhost_name, **spec})
 
     def new_vhost(self, limits: Mapping[str, int], policy: str = "retain") -> dict[str, Any]:
-        """Returns the Vhost to create. It retains until the teardown, so deleting it by hand drops no message."""
+        """Returns the manifest for creating the Vhost.
+
+        Its policy is `retain` until the order's teardown, so that deleting the Vhost by hand loses no messages.
+        """
         spec: dict[str, object] = {"deletionPolicy": policy, "tags": [TAG]}
         if limits:
             spec["limits"] = dict(limits)

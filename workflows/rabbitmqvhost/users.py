@@ -83,7 +83,10 @@ class Users(Overlap):
 
     @property
     def declared(self) -> int:
-        """Returns the lowest generation that the spec or `rotate` asks for. `rotate` records it on the Vhost."""
+        """Returns the generation that the spec or `rotate` asks for, whichever is higher.
+
+        `rotate` records its request on the Vhost.
+        """
         return max(self.terms.declared, requested(self._vhost))
 
     @property
@@ -148,7 +151,10 @@ class Users(Overlap):
         return users
 
     def with_revocation_confirmed(self) -> Self:
-        """Records a revocation only once the broker confirms it. The operator may release a User and keep its user."""
+        """Returns a copy whose status confirms a `rotate --now`, once the broker reports none of the revoked users.
+
+        Deleted children are no proof, because the operator may let a User go and leave its user in the broker.
+        """
         answers = self.terms.answers
         if answers.error or self.terms.bus.unavailable:
             return self
@@ -186,6 +192,7 @@ class Users(Overlap):
         permission = self.permissions.get(number)
         if permission is None or permission.deleting:
             return OldUser(keep=False)  # losing the Permission has closed its connections already
+        # Declaring a higher generation is how a person cuts off connected users, once that generation is live.
         is_cut_off_by_spec = number < self.declared <= self.live and not self.in_grace
         if is_cut_off_by_spec or number <= self.revoked:
             return OldUser(keep=False)
@@ -205,7 +212,7 @@ class Users(Overlap):
         return self._decide_unused(number, permission, all_ready_since)
 
     def _decide_unused(self, number: int, permission: Child, all_ready_since: datetime) -> OldUser:
-        """Ends a user without a connection at the second check that finds none."""
+        """Decides on an old user that has no connection now. It is normally kept until a second check finds none."""
         now = self.seen.now
         if self.was_connected(number):
             key = UNUSED_SINCE
@@ -218,6 +225,7 @@ class Users(Overlap):
                 return OldUser(keep=False)
 
         first_check = parsed(permission.metadata.annotations.get(key, ""))
+        # A check from before a replica's restart does not count, because clients may still be reconnecting.
         if first_check is None or first_check < all_ready_since:
             record = annotate(reference_to(permission), key, rfc3339(now))
             return OldUser(keep=True, until=now + pause, writes=(record,))

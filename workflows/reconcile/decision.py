@@ -12,7 +12,7 @@ from workflows.reconcile.verdict import Outcome, Verdict
 
 
 class Act(Enum):
-    """The operation of a write. Any but a creation fails if the object was replaced since it was read."""
+    """The operation of a write. A write to an existing object fails if that was replaced since it was read."""
 
     CREATE = "create, unless an object has the name"
     APPLY = "apply"

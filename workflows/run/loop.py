@@ -250,7 +250,7 @@ class Run:
         return result
 
     def observe(self, admitted: payloads.Admitted) -> None:
-        """Keeps the order that `admit` or `examine` has read. An edit or a resync ends a long back-off."""
+        """Stores the order that `admit` or `examine` has read. An edit or a resync of it shortens the back-off."""
         before = self.order
         self.order = admitted.order
         self.ref = self.ref.under(admitted.made_on or self.ref.cluster)
@@ -268,10 +268,11 @@ class Run:
     async def report(self, outcome: Outcome, note: str = "") -> None:
         """Writes the outcome to the order's status, unless the status is unchanged.
 
-        That decision is replayed. Rewording a note or a text in `conditions` changes the commands of runs that wrote
-        the old text, and needs `workflow.patched`.
+        A replay repeats that comparison. So rewording a note or a text in `conditions` needs `workflow.patched`:
+        otherwise a run that wrote the old text would replay with a write that its history lacks.
         """
         if any(verdict.trouble for verdict in outcome.verdicts):
+            # This precedes the update of `self.result`, because it needs the expiry dates of the previous verdicts.
             self._update_grace()
         due_at = min((verdict.until for verdict in outcome.verdicts if verdict.until), default=None)
         self.result = replace(self.result, verdicts=outcome.verdicts, note=note, due_at=due_at, retried=outcome.retried)
@@ -297,7 +298,7 @@ class Run:
         self.orphaned = None  # the order exists with its finalizer
 
     def replacement_verdicts(self) -> tuple[Verdict, ...]:
-        """Returns the verdicts to write when an outcome has none, in place of conditions with outdated causes."""
+        """Returns the verdicts that `report` writes for an outcome without any. Only a teardown has some."""
         return ()
 
     def failure_verdict(self, type_: str, reason: str, failure: StepFailed) -> Outcome:
@@ -338,7 +339,7 @@ class Run:
         return bool(self.order.paused) and self.patches.take(patches.REASON_PAUSED)
 
     def _update_grace(self) -> None:
-        """Decides whether a failed step is retried before the status reports it, and sets `in_grace` if so."""
+        """Sets `in_grace` if a Ready order is to retry its failed step before the status reports the failure."""
         if not self.usable:
             return  # the grace period only protects a Ready order from a brief outage
         if not self.patches.take(patches.READY_WHILE_RETRIED):
@@ -346,6 +347,7 @@ class Run:
         now = workflow.now()
         duration = self._attempt.failed_step_duration
         # The period counts from the start of the failed step, and the next attempt is expected to take as long.
+        # A verdict that expires sooner ends the period early, because the order is not known to be Ready after that.
         self._backoff = self._backoff.with_grace(now - duration, self.result.verdicts)
         self._attempt.in_grace = self._backoff.allows_retry(now, duration)
         if self._attempt.in_grace:

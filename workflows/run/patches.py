@@ -46,14 +46,14 @@ _FORMER_READY_HISTORY = 100
 
 
 class Patches:
-    """The patches that one run has taken up. `reconciliation` returns the number of its current reconciliation."""
+    """Remembers which patches one run uses. `reconciliation` returns the number of its current reconciliation."""
 
     def __init__(self, reconciliation: Callable[[], int]) -> None:
         self._reconciliation = reconciliation
         self._taken: set[str] = set()
 
     def take(self, name: str) -> bool:
-        """Takes up the patch unless an older history is being replayed. Returns True if the run has it now.
+        """Returns True if the run is to use this patch's new behaviour, and False while it replays the old one.
 
         The first call that returns True writes a marker into the history. Later calls write nothing.
         """
@@ -62,7 +62,10 @@ class Patches:
         return name in self._taken
 
     def lift_former_limit(self) -> None:
-        """Takes up `READY_KEEPS_ITS_STEPS` once the history has reached half of the former limit."""
+        """Frees the run from the limit of 100 events, after which earlier releases continued a Ready order as new.
+
+        It takes the patch `READY_KEEPS_ITS_STEPS` once the history has half that length.
+        """
         # The marker must not come at the limit itself. After a rollback, the earlier release would then meet it in the
         # task in which it continues as new, and Temporal would refuse that task forever instead of failing the run.
         if workflow.info().get_current_history_length() > _FORMER_READY_HISTORY // 2:
@@ -76,5 +79,10 @@ class Patches:
 
 
 def patched(name: str, reconciliation: int) -> bool:
-    """True unless this reconciliation is being replayed from a history that was written before the change."""
+    """True if this reconciliation gets the new behaviour of the patch `name`.
+
+    It is False only in the replay of a reconciliation that an earlier release ran without that patch.
+    """
+    # Temporal gives one answer per id for a whole run. With the number in the id, a run that has replayed the old
+    # behaviour still gets the new one in its next reconciliation, and not only after it has continued as new.
     return workflow.patched(f"{name}-{reconciliation}")

@@ -126,12 +126,14 @@ class Serving(Run):
         self.late_writes.after_admission(new=admitted.begun or not order.finalized)
         self.result = replace(self.result, gated=bool(admitted.refused))
         self.usable = order.was_ready and not (admitted.broken or admitted.refused or order.paused)
+        # An order that was Ready gets fewer attempts per step, so that its status reports a failure soon.
         if self.usable:
             self._retry = _RETRY_USABLE
         elif admitted.broken:
             self._retry = _RETRY_BROKEN
         else:
             self._retry = None
+        # `admit` returns this failure instead of raising it, so that the run has the order to report it on.
         if admitted.trouble:
             raise StepFailed(admitted.trouble)
         return admitted

@@ -107,7 +107,7 @@ class Requests:
         await workflow.wait_condition(lambda: self.ended_count >= number or self.closing)
 
     async def until_answered(self) -> None:
-        """Waits for the answer of an inspection that has begun. It does not wait for one that has yet to begin."""
+        """Waits until the inspection's open question has an answer. Returns at once if no question is open yet."""
         while self.answer_pending and self.question.id and not self.closing:
             await self.until_ended(self.ended_count + 1)
 

@@ -38,7 +38,10 @@ class Rotating(Serving):
         return f"{self.ref.key} has no credential yet; see its {self.kind.condition_types[0]} condition"
 
     def on_annotation(self) -> None:
-        """Skips the inspection if the resync comes with a rotation, because only one inspection a minute is allowed."""
+        """Requests an inspection for the resync annotation, unless the order also requests a new rotation.
+
+        Only one inspection a minute is allowed, and a rotation is not to use it up.
+        """
         is_rotation = bool(self.order.replaces) and not self._is_request_recorded
         if not is_rotation:
             super().on_annotation()

@@ -94,7 +94,7 @@ class Backoff:
         return self.failures > 0 and self.stuck_for(now) > pace.RECENT_SECONDS
 
     def after_failure(self, now: datetime, *, counted: bool) -> Backoff:
-        """Returns the back-off after a failed step. `counted` is True if this reconciliation has failed before."""
+        """Returns the back-off after a failed step. `counted` is True if `failures` includes this reconciliation."""
         failures = self.failures if counted else self.failures + 1
         stuck_since = self.stuck_since
         if failures == 1 or stuck_since is None:
@@ -111,7 +111,11 @@ class Backoff:
         return replace(self, failures=0, failing_since=None, stuck_since=stuck_since, grace_until=None)
 
     def with_grace(self, failing_from: datetime, verdicts: Sequence[Verdict]) -> Backoff:
-        """Begins a Ready order's grace period, unless it has begun. It ends early if a verdict expires."""
+        """Returns the back-off with `grace_until` set, the time until which a Ready order does not report a failure.
+
+        That is `GRACE_SECONDS` after `failing_from`, or sooner if one of the verdicts expires. A grace period that has
+        begun is not extended.
+        """
         ends = [failing_from + timedelta(seconds=pace.GRACE_SECONDS)]
         ends += [verdict.until for verdict in verdicts if verdict.until]
         return replace(self, grace_until=self.grace_until or min(ends))

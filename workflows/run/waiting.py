@@ -111,7 +111,10 @@ class LateWrites:
             self.until = workflow.now() + payloads.START_TO_CLOSE
 
     def after_admission(self, *, new: bool) -> None:
-        """Allows once for the steps of an earlier run. From now on, this run sees the end of every step itself."""
+        """Extends `until` for the steps of an earlier run, unless the order is `new`.
+
+        Only a run's first admission does so, because the run itself receives the result of every later step.
+        """
         if not new:  # a new order has had no earlier run
             self.allow_for_earlier_run()
         self.first_run = False

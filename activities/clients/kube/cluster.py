@@ -82,7 +82,10 @@ class Cluster:
         return dict(answer["components"]["schemas"])
 
     async def why_unusable(self) -> str:
-        """Returns why requests fail, or empty. It tries a request first, because an idle client would never recover."""
+        """Returns why requests to this cluster fail, or an empty string if they work.
+
+        After a failure it first sends a trial request, because an idle client would otherwise never notice a recovery.
+        """
         if self.connection.refused:
             with suppress(ClusterError, TimeoutError):
                 async with asyncio.timeout(_TRIAL_SECONDS):
@@ -140,6 +143,7 @@ class Cluster:
         if name:
             fields["metadata.name"] = name
         if fields:
+            # Unescaped, a comma or an equals sign in a value would be read as part of the selector's syntax.
             escaped = {path: re.sub(r"[\\,=]", r"\\\g<0>", value) for path, value in fields.items()}
             query["fieldSelector"] = selector(escaped)
         accept = _METADATA.format("PartialObjectMetadataList") if metadata_only else _WHOLE
@@ -189,7 +193,9 @@ class Cluster:
     async def delete(
         self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str = ""
     ) -> Object | None:
-        """Deletes the object with this uid. Returns the object that has the name afterwards, if any.
+        """Deletes the object with this uid. Returns None if no object has the name any more.
+
+        Otherwise it returns the object that remains: finalizers hold it, or it was changed or replaced and not deleted.
 
         resource_version  if given, an object that has changed since this version is not deleted
         """

@@ -118,7 +118,8 @@ def _listed(secret: Object, key: str) -> list[str] | None:
     """The entries under a key, separated by commas or line ends. None if the key is absent."""
     data = secret.get("data") or {}
     if key not in data:
-        for other in data:  # a mistyped key must not mean the whole cluster
+        # An absent key means all namespaces, so a near miss such as `Namespace` or `namespaces.txt` is refused.
+        for other in data:
             if re.sub(r"[-_]|s?(\.txt)?$", "", other.lower()) + "s" == key.lower():
                 raise _refused(secret, f"its key {other!r} has no effect; rename it to {key}")
         return None

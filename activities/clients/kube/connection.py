@@ -147,7 +147,10 @@ class Connection:
     async def _send(
         self, request: Request, *, silence: float | None = None, limit: asyncio.Timeout | None = None
     ) -> aiohttp.ClientResponse:
-        """Repeats the request after a renewal. A failed handshake and a 401 both mean that it had no effect."""
+        """Sends the request. After a failed TLS handshake or a 401, it renews the credentials and sends it again.
+
+        Repeating is safe, because in both cases the server has not acted on the request.
+        """
         if self.transport.has_expired:
             await self._renew(self.transport, Cause.EXPIRED, limit)
         for _ in range(_RENEWALS):

@@ -62,6 +62,7 @@ def parse(content: bytes, what: str) -> Fields:
     with _reported(f"{what} cannot be read"):
         document = _document(saved.text(content, "replace"))
         if not isinstance(document, dict):
+            # The two prefixes are how a YAML and a JSON document that begin with `apiVersion` look in base64.
             encoded = isinstance(document, str) and document.startswith(
                 ("YXBpVmVyc2lvb", "eyJhcGlWZXJzaW9u")
             )  # apiVersion
@@ -284,6 +285,7 @@ def _tls(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, s
                 context.load_cert_chain(file)
         except ssl.SSLError:
             raise _Unusable("client-certificate and client-key are not a certificate and its key") from None
+    # The digest covers the system's authorities if they are used, so that a renewal notices their change too.
     made_from = (authority or context.get_ca_certs(binary_form=True), certificate, context.verify_mode)
     return context, hashlib.sha256(repr(made_from).encode()).hexdigest()
 

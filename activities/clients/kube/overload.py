@@ -39,7 +39,10 @@ class Pauses:
         return True
 
     async def wait(self, kind: Kind, context: str, began: float) -> None:
-        """Returns when a request may be sent. Raises `Overloaded` if that is too long after `began`."""
+        """Waits until the server's pauses for this kind are over.
+
+        Raises `Overloaded` instead if they end more than `PATIENCE_SECONDS` after `began`, the request's start.
+        """
         while True:
             now = time.monotonic()
             until = max(self._until.get(None, 0.0), self._until.get(kind, 0.0))

@@ -64,7 +64,7 @@ class Renewal:
         return failed is not self.transport
 
     def answered(self, transport: Transport, status: int) -> None:
-        """Allows the next renewal at once if this response shows that the handshake, or the login, works."""
+        """Records a response. If it shows that the last renewal has helped, the next renewal needs no pause."""
         if transport is not self.transport:
             return
         self._paused_until.pop(Cause.UNTRUSTED, None)
@@ -87,6 +87,7 @@ class Renewal:
             _log.warning("%s%s, and the credentials cannot be renewed: %s", cause.value, self._where, error)
             return
         finally:
+            # Only a login plugin's credentials expire. Running the plugin is costly, so it gets the longer pause.
             runs_plugin = self.transport.has_expired
             self._paused_until[cause] = time.monotonic() + (PLUGIN_PAUSE_SECONDS if runs_plugin else PAUSE_SECONDS)
         if renewed.server != self.transport.server:

@@ -49,6 +49,7 @@ def error_of(context: str, status: int, data: bytes) -> ClusterError:
     reason = body.get("reason") or ""
     message = body.get("message") or ""
     details = body.get("details") or {}
+    # The 404 for a missing object names that object. Without a name, the whole kind is missing.
     if status == 404 and not details.get("name"):
         return NotServed(context, status, "NotServed", message)
     if any(cause.get("field") == "metadata.uid" for cause in details.get("causes") or []):

@@ -70,7 +70,10 @@ class Watches:
         return leave
 
     def position(self, kind: Kind, namespace: str) -> str:
-        """Returns the latest version that an open watch has received, or empty. Subscribing from there is free."""
+        """Returns the latest resource version that an open watch of this kind and namespace has received, or empty.
+
+        A subscription from that version shares the open watch, and needs no request.
+        """
         return next((str(each.at) for each in self._open if each.place == (kind, namespace)), "")
 
     async def close(self) -> None:
@@ -79,7 +82,10 @@ class Watches:
         await asyncio.gather(*self._open.values(), return_exceptions=True)
 
     async def _follow(self, shared: _Shared) -> None:
-        """Resumes a watch in use at its last version, or with all existing objects if that version is too old."""
+        """Runs a shared watch, and restarts it whenever it ends, for as long as it has listeners.
+
+        It resumes at its last version. If the server no longer has that version, it begins with all existing objects.
+        """
         version = str(shared.since)
         try:
             while True:

@@ -105,7 +105,11 @@ class OpenBaoConnection:
     def ask(
         self, method: str, path: str, body: Body | None = None, *, absent: bool = False, seconds: float | None = None
     ) -> Body | None:
-        """Sends a request and returns the body. With `absent`, a 404 returns None unless the path has no handler."""
+        """Sends a request and returns the response's body. Raises `OpenBaoError`.
+
+        With `absent`, a 404 for a missing entry returns None. A 404 because nothing is mounted at the path still
+        raises.
+        """
         name = f"{method} {path.split('/')[0]}"
         with (
             _tracer.start_as_current_span(name, attributes={"openbao.path": path}) as span,
@@ -152,7 +156,7 @@ class OpenBaoConnection:
         return response.status_code, data
 
     def _namespace_of(self, path: str) -> str:
-        """Returns the OpenBao namespace for this request. The login may have another one than the roles."""
+        """Returns the OpenBao namespace for this path. A store may set a separate namespace for the paths `auth/`."""
         if path.startswith("auth/") and self._bao.auth_namespace is not None:
             return self._bao.auth_namespace
         return self._bao.namespace

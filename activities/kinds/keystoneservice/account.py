@@ -90,7 +90,10 @@ async def _check_not_admin(ctx: ServiceContext, account: Account) -> Decision | 
 
 
 async def _check_store(ctx: ServiceContext) -> Decision | None:
-    """Refuses the account while the secret store is not ready. An outage would otherwise show only an hour later."""
+    """Returns a False condition while the secret store is not ready, and otherwise None.
+
+    Without this check, the order would report an outage of the store only an hour later.
+    """
     if not (fault := await stores.store_fault(ctx, ctx.inputs.ref.namespace)):
         return None
     await stores.attend(ctx, ctx.inputs.ref.namespace)
@@ -144,6 +147,7 @@ async def _read_declared(ctx: ServiceContext, account: Account, projection: Proj
         await projection.get(delivery.consumer(order.ref))
     if live_user is None:
         return reading
+    # A password is replaced only if its successor can be delivered, and that check needs the delivery's objects.
     if password.is_requested(live_user) or rotation.is_due(order, account, ctx.status, live_user, projection.seen.now):
         await projection.get(*password.preflight_objects(order, generation))
     return reading
@@ -192,7 +196,10 @@ async def provision_account_credential(shared: StepContext) -> Decision:
 
 
 async def _access(ctx: ServiceContext, series: Series) -> credentials.KorcLogin | Decision:
-    """Returns the login with which K-ORC makes application credentials, or the condition while there is none."""
+    """Returns the account's password login, with which K-ORC makes application credentials.
+
+    While that login is incomplete or would have no role, it returns a decision with the False condition.
+    """
     if not (ctx.account.roles or ctx.account.adopt):
         return waiting("An application credential needs a role on its project: add one to spec.account.roles.")
     if not ctx.plane.service_auth_url:
@@ -222,7 +229,10 @@ async def nudge_account(shared: StepContext, generation: int) -> None:
 
 
 async def _request_password(ctx: ServiceContext, generation: int) -> None:
-    """Requests a new password by emptying `GENERATION` on the User. Does nothing unless the User has `generation`."""
+    """Requests a new password by emptying the annotation `GENERATION` of the User.
+
+    It does nothing if the User's generation is not `generation`, so a repeated request does not rotate twice.
+    """
     namespace = ctx.plane.namespace
     name = ctx.order.children.name("user")
     raw = await ctx.management.get(KORC_USER, namespace, name)

@@ -30,7 +30,7 @@ class Block:
 
     children  the kinds of its children in the plane's namespace
     claimed   the kinds of the children whose names in Keystone it claims
-    rivals    the kinds that it lists for all orders before it adopts, so that it never adopts another order's resource
+    rivals    the kinds of other orders' children that are read before an adoption, so that it spares their resources
     """
 
     name: str
@@ -115,6 +115,7 @@ class ServiceContext(StepContext):
 
         lacks_child = any(listed.of(child) is None for child, _ in probed)
         declared = self._declared(block)
+        # Before a resource is adopted, other orders' children have to show that it does not belong to one of them.
         if lacks_child and declared is not None and declared.adopt:
             await projection.list(self.plane.namespace, block.rivals, any_owner=True)
 
@@ -166,10 +167,10 @@ class ServiceContext(StepContext):
             raise
 
     async def release_former_claims(self, reading: BlockReading, projection: Projection, *, ready: bool) -> None:
-        """Releases the claims of an earlier spec once their children are gone.
+        """Releases the claims on names that an earlier spec had, once the children with those names are gone.
 
-        This happens as soon as the block is created again, because another order may wait for the name, and when the
-        block is first `ready` with the new spec.
+        It does so at two moments. The first is when the block is created again under its new names, because another
+        order may be waiting for an old name. The second is when the block is first `ready` with the new spec.
         """
         if self.guard is None or self.inputs.order.generation == 1:  # a read-only check, or there is no earlier spec
             return

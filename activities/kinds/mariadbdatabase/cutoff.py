@@ -29,7 +29,10 @@ _WHAT = "database users"
 
 @implements(kind.DROP_USERS)
 async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
-    """Drops the order's SQL users. An undo finishes that work too, but does not wait for a server that is down."""
+    """Drops the order's SQL users for a lockout.
+
+    `revoke --undo` finishes that work too. If OpenBao fails then, the undo reports that and does not wait.
+    """
     ctx = DatabaseContext.of(shared)
     try:
         progress = await _drop_users(ctx)

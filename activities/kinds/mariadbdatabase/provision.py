@@ -131,7 +131,10 @@ async def _fetch(ctx: DatabaseContext, projection: Projection, dropped_user: str
 
 
 async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
-    """Reads the MariaDB and the order's Database. Before that is created, reads the Databases with the same schema."""
+    """Reads the MariaDB and the order's Database.
+
+    If that Database is yet to be created, it also reads all other Databases that name the same schema.
+    """
     namespace = ctx.plane.keystone_namespace
     name = manifests.database(ctx.order)["metadata"]["name"]
     # The worker has no right to get a Database. A list by name costs the same.
@@ -203,7 +206,8 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session) -> D
     """
     order = ctx.order
     has_database = seen.of(manifests.database(order)) is not None
-    # A new order with a Database has been restored, and the schema may have got another owner since the backup.
+    # An order that has a role and a Database has claimed its schema already. A Database without a role in the status
+    # comes from a restore. It is checked, because the schema may have got another owner since the backup.
     if ctx.guard is None or (has_database and not order.new):
         return None
 
@@ -213,6 +217,7 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session) -> D
     if claim is not None:
         key = claim.key
     elif order.new and not has_database:
+        # The order has made nothing yet, so it uses the key that a claim of its own would have.
         key = order.uid
     else:
         key = ""
@@ -230,13 +235,17 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session) -> D
         if not error.closed:
             raise
         return provision.not_onboarded(str(error))
+    # Only a new order is refused. An order that has had a role has been using the schema, with or without the key.
     if order.new and not is_ours:
         return provision.foreign_schema(order, key)
     return None
 
 
 async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | None) -> Decision | None:
-    """Writes the role if it differs, and reads it back. A read-only check returns that the write is due."""
+    """Writes the order's role to OpenBao if `stored` differs, and reads it back. Returns None once it is right.
+
+    A read-only check cannot write, and returns a decision that has the order reconciled instead.
+    """
     order = ctx.order
     if stored is not None and schema.same_role(stored, order.role):
         return None
@@ -260,7 +269,10 @@ def _role_is_due(ctx: DatabaseContext) -> Decision:
 
 
 async def _revoke_all(ctx: DatabaseContext, session: Session, user: bytes) -> None:
-    """Revokes every credential of the order. The next one is fetched afterwards, because it would be revoked too."""
+    """Revokes every credential of the order. Raises `OpenBaoError` if the delivered `user` still has access.
+
+    Call it before the next credential is fetched, because it would revoke that one too.
+    """
     if ctx.guard is None:
         return
     await ctx.guard.check()

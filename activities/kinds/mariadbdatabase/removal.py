@@ -127,7 +127,10 @@ async def _remove_schema(
 
 
 async def _drop(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None, leaving: LeavingSchema) -> tuple[str, ...]:
-    """Drops the schema and releases its claim at once, so that it is never dropped twice. Returns what delays that."""
+    """Drops the schema if it is the order's own. Returns what the drop waits for, or nothing when it is done.
+
+    The claim is released right after the drop, so that a later attempt cannot drop a new schema of this name.
+    """
     try:
         fate = await drop_schema(ctx, bao, guard, leaving, _time_limit(ctx))
     except OpenBaoError as error:
@@ -197,7 +200,7 @@ def _decide(ctx: DatabaseContext, seen: Seen, fate: Fate) -> Removing:
 
 
 async def _unready_server(ctx: DatabaseContext, keystone: Cluster, seen: Seen) -> tuple[str, ...]:
-    """Names the MariaDB if a Database is left and the MariaDB is not Ready."""
+    """Returns the MariaDB as a cause of the deletion's wait, if it is not Ready and the order still has a Database."""
     if ctx.plane_is_gone or not removal.own_databases(ctx.marks, seen):
         return ()
     try:

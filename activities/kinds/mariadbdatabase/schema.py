@@ -102,6 +102,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
         _log.info("no schema was ever claimed: %s", error, extra=_details(ctx))
         return Fate.KEPT
 
+    # The drop fails in the same way for a foreign schema and for one with tables. Only the latter stays claimed.
     if not dropped and not with_data:
         is_ours = await session.run(role_name, schema.owning(name, leaving.key, leaving.namespace))
         if is_ours:
@@ -115,9 +116,9 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
 
 
 async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: Fate) -> None:
-    """Keeps the claim of a retained schema, so that a re-created order gets the schema back. Deletes all others.
+    """Deletes the order's claims. If `fate` is `KEPT`, the schema's claim stays, so a re-created order gets it back.
 
-    Claims are deleted by the order's labels, so the claim that stays loses them first.
+    Claims are deleted by the order's labels, so those labels are first removed from the claim that stays.
     """
     await guard.check()
     namespace = ctx.inputs.order.plane_namespace

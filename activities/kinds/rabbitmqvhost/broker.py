@@ -60,7 +60,10 @@ class Broker:
         return rabbitmq.management(self.bus.management_url, *self.admin, trust)
 
     def unsupported(self, *, tls: bool) -> str:
-        """Returns why a password is not enough to log in with or without TLS. It is empty if a password is enough."""
+        """Returns a message if a login needs a client certificate, which orders do not deliver. Otherwise empty.
+
+        `tls` is True if the login uses TLS.
+        """
         if tls and self.bus.demands_client_certificate:
             return self._demands_certificate()
         return ""
@@ -148,6 +151,7 @@ def _classify(refusal: rabbitmq.Refused) -> LoginState:
     if "not found" in text:
         return LoginState.NO_VHOST
     if "connection limit" in text:
+        # The vhost or the user is only full, so the login needs no repair.
         return LoginState.OPEN
     if "is down" in text:
         return LoginState.UNKNOWN
@@ -170,10 +174,12 @@ async def _vhost_and_users(api: rabbitmq.Management, topology: Topology, seen: S
     connected: set[int] = set()
     for number in by_generation:
         user = topology.user_name(number)
+        # A user without a child is either a leftover of this order, or a foreign user with the same name.
         if number not in with_child and await _uses_other_vhosts(api, user, topology.vhost_name):
             others.add(number)
             continue
         permitted.add(number)
+        # Connections only decide when an old user is deleted, so the newest user needs no request.
         is_replaced = number in with_child and number < max(with_child)
         if is_replaced and await api.get("connections", "username", user, columns="name"):
             connected.add(number)
@@ -236,6 +242,7 @@ async def find(management: Cluster, namespace: str, name: str) -> Broker:
 
     certificate = certificate_in(secrets.get(own_name), secrets.get(clients_name))
     bus = Bus(live, cluster.service_of(live, text_of(admin, "host"), text_of(admin, "port")), certificate.names)
+    # A missing TLS Secret does not raise, because logins without TLS still work. `missing_secret` reports it.
     needed = [own_name]
     if not certificate.authority:
         needed.append(clients_name)  # it may be the one that has the broker's CA

@@ -43,7 +43,10 @@ async def remove_vhost(ctx: StepContext) -> Removing:
 
 
 async def _remove(ctx: StepContext, decide: _Decide) -> Removing:
-    """Deletes only while the broker answers, unless nothing can make it answer again."""
+    """Runs one stage of the removal with the broker's answers, and waits while the broker does not answer.
+
+    If the plane or the RabbitmqCluster is gone, waiting would never end, so the children are deleted without answers.
+    """
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
         if _never_reached_broker(ctx, projection.seen):
