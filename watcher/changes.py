@@ -36,7 +36,10 @@ def raw_conditions(body: Object) -> list[dict[str, Any]]:
 
 
 def digest(facts: object) -> bytes:
-    """Returns a 16-byte hash of the facts, which the watcher stores instead of the object."""
+    """Returns a 16-byte hash of an object's facts, which are the fields that count as a change.
+
+    The watcher stores the hash instead of the object.
+    """
     return hashlib.blake2b(json.dumps(facts, sort_keys=True, default=str).encode(), digest_size=16).digest()
 
 
@@ -56,7 +59,7 @@ def our_marks(body: Object) -> tuple[bool, bool]:
 
 
 def plane(body: Object) -> object:
-    """Returns the facts of a plane: its spec's generation, pause, deletion, login, and each condition's status."""
+    """Returns the facts of a plane: its generation, pause, deletion, each condition's status, and `probed_login`."""
     meta = _meta(body)
     states = [[condition.get("type"), condition.get("status")] for condition in raw_conditions(body)]
     paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
@@ -64,7 +67,11 @@ def plane(body: Object) -> object:
 
 
 def probed_login(body: Object) -> str:
-    """Returns the message of an External plane's True `AdminCredentialReady`, which names its login, or ""."""
+    """Returns a text that changes when an External plane gets a new admin login.
+
+    It is the message of the condition `AdminCredentialReady`, which names the login. The result is "" if that condition
+    is not True, or if the plane's Keystone is not External.
+    """
     if _part(body, "spec", "services", "keystone").get("mode") != "External":
         return ""
     for condition in raw_conditions(body):
@@ -100,7 +107,10 @@ def ids(body: Object) -> tuple[str, ...]:
 
 
 def unnamed(body: Object) -> bool:
-    """True for a K-ORC child that has yet to get its real name. The write that names it is part of its creation."""
+    """True for a K-ORC child that has no name for its resource yet, or only an interim name.
+
+    The write that sets the real name is part of the child's creation, so it is a routine event.
+    """
     resource = _part(body, "spec").get("resource")
     if not isinstance(resource, dict) or KEYSTONE_ID in (_meta(body).get("annotations") or {}):
         return False
@@ -138,7 +148,10 @@ def secret(body: Object) -> object:
 
 
 def written(body: Object) -> object:
-    """Returns the fields that an object's author writes. For an object without a generation, every write counts."""
+    """Returns the parts of an object that its author writes and its controller does not: spec and metadata.
+
+    The generation stands for the spec. If the object has none, the resource version does, so every write counts.
+    """
     meta = _meta(body)
     spec = _part(body, "spec")
     desired = meta.get("generation") or meta.get("resourceVersion")
@@ -203,7 +216,10 @@ def unreported(body: Object) -> bool:
 
 
 def unmet_reasons(body: Object) -> frozenset[str]:
-    """Returns the reasons of an order's False sub-conditions. A deleted order has none, as they are outdated."""
+    """Returns the reasons of an order's False conditions, other than `Ready`.
+
+    The result is empty for an order that is being deleted, because its conditions are outdated.
+    """
     conditions = raw_conditions(body) if not_deleted(body) else ()
     return frozenset(
         str(condition.get("reason"))
@@ -234,7 +250,7 @@ def _is_true_at(condition: dict[str, Any], type_: str, generation: object) -> bo
 
 
 def _is_unfinished(condition: dict[str, Any]) -> bool:
-    """True for K-ORC's `Progressing` while it is still working, or has given up."""
+    """True if this is K-ORC's condition `Progressing`, and it shows that K-ORC is still working or has given up."""
     if condition.get("type") != "Progressing":
         return False
     return condition.get("status") != "False" or condition.get("reason") in _STOPPED

@@ -44,7 +44,10 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
 async def _may_list(
     cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str], *, required: bool = False
 ) -> bool:
-    """False if the right to list the kind is missing. Raises `CannotStart` if a `required` kind is not served."""
+    """Returns whether the watcher has the right to list the kind.
+
+    A missing CRD raises `CannotStart` if the kind is `required`. Otherwise it is logged, and the result is True.
+    """
     try:
         served = await until_answered(partial(is_served, cluster, kind, namespace, labels))
     except ClusterError as error:

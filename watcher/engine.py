@@ -168,7 +168,14 @@ class Engine:
     def _streams(
         self, cluster: Cluster, namespaces: Sequence[str | None] | None, placed: Sequence[str | None] | None
     ) -> list[Stream]:
-        """Adds a cluster's streams: one for each kind, and for each namespace if its registration lists namespaces."""
+        """Creates and records a cluster's streams, and holds back its orders until the first lists are complete.
+
+        Each kind gets one stream for the whole cluster, or one for each namespace that the cluster's registration
+        lists.
+
+        namespaces  all namespaces in the registration; None for the whole cluster
+        placed      those of them in which a plane's services may run; None for the whole cluster
+        """
         streams = []
         for source in self._sources:
             if cluster.name and not source.on_targets:
@@ -189,7 +196,7 @@ class Engine:
             self._recovery.listed(source.kind.kind, cluster.name, namespace)
 
         def on_recovery() -> None:
-            """Ends the back-off of the orders that failed while the cluster was down."""
+            """Signals this stream's orders after an outage of the cluster, to end the back-off of failed steps."""
             if source.is_order:
                 orders = (ref for ref in self.index.of_kind(source.kind.kind) if namespace in (None, ref.namespace))
                 here = {ref for ref in orders if cluster.name in ("", ref.cluster)}
@@ -207,6 +214,7 @@ class Engine:
                 self._lockouts.children_changed(affected)
 
         def on_served(served: bool) -> None:
+            # Only the management cluster's CRDs decide which optional children an order gets.
             if cluster.name:
                 return
             if orders := self.index.record_served(source.kind, served):
@@ -238,7 +246,10 @@ class Engine:
         self._recovery.search_soon()
 
     async def _engage(self, name: str, changed: asyncio.Event) -> None:
-        """Watches a target cluster until its registration Secret is gone."""
+        """Connects to a target cluster and watches it, until its registration Secret is gone.
+
+        It connects again whenever the Secret's data changes. The event `changed` is set at each write to the Secret.
+        """
         pause = 0.5
         try:
             while True:
@@ -301,6 +312,7 @@ class Engine:
             try:
                 current = await self._management.get(SECRET, self._clusters_namespace, secret["metadata"]["name"])
             except ClusterError:
+                # The change has not been examined yet, so the next round must not wait for another.
                 changed.set()
                 await asyncio.sleep(5)
                 continue

@@ -29,7 +29,7 @@ _log = logging.getLogger(__name__)
 
 
 class Leader:
-    """Campaigns until it is cancelled, and runs `lead` while it holds the Lease.
+    """Competes for the watcher's Lease until it is cancelled, and runs `lead` whenever this replica holds it.
 
     installation  is written into the Lease's annotations, so that other installations can recognize ours
     read_at       the time at which the Lease was last read
@@ -92,6 +92,7 @@ class Leader:
     async def _hold(self, work: asyncio.Future[None]) -> None:
         """Renews the Lease until it is lost, cannot be renewed in time, or `work` ends by itself."""
         renewed = time.monotonic()
+        # The leader gives up after two thirds of the duration, so that it stops before another replica takes over.
         while time.monotonic() - renewed < self._duration * 2 / 3:
             done, _ = await asyncio.wait([work], timeout=self._renew * random.uniform(0.5, 1))
             if done:
@@ -127,7 +128,10 @@ class Leader:
         return self._holder == self._identity
 
     async def _try_renew(self) -> Object | None:
-        """Updates the Lease as this replica last wrote it, and returns it. Returns None if it must be read first."""
+        """Renews the Lease without reading it, from the copy that this replica wrote last. Returns the new Lease.
+
+        Returns None if there is no such copy, or if the Lease has been changed or deleted since.
+        """
         lease = self._last_written
         self._last_written = None
         if lease is None:
@@ -140,7 +144,10 @@ class Leader:
             return None
 
     async def _try_acquire(self) -> Object | None:
-        """Reads the Lease, takes it if that is allowed, and returns it. Returns None if it may not be created yet."""
+        """Reads the Lease, takes or creates it if that is allowed, and returns it, whoever holds it then.
+
+        Returns None if the Lease does not exist and `_may_create` forbids creating it.
+        """
         lease = await self._cluster.get(LEASE, self._namespace, NAME)
         if lease is None:
             if not self._may_create():

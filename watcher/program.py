@@ -102,7 +102,7 @@ async def lead(
 ) -> None:
     """Watches the clusters and signals the orders, as the active replica, until it is cancelled.
 
-    temporal_id  identifies a Temporal that has started empty, so that every order is signalled and gets a run
+    temporal_id  the id of the Temporal of `c5c3-orders run`. It is new at each start, so that all orders get a run
     """
     rates = Rates(
         per_second=settings.rings_per_second, concurrency=settings.ring_concurrency, cold=settings.cold_rings_per_second
@@ -123,7 +123,10 @@ async def lead(
 
 
 def _release(settings: WatcherSettings, temporal_id: str) -> str:
-    """Returns an id of version, code and settings for the checkpoint. If it changes, a start reconciles every order."""
+    """Returns the id that the checkpoint records for this version, its code, and the settings that affect orders.
+
+    If the stored checkpoint has another id, the watcher signals every order at its start.
+    """
     inputs = (settings.serve_planes, settings.backup, settings.planes_openbao_url, temporal_id)
     return f"{version()} {changes.digest([code_digest(), *inputs]).hex()[:16]}"
 

@@ -91,9 +91,11 @@ def _free_slots(client: Client, settings: WorkerSettings) -> MetricGauge:
 
 
 def _version(settings: WorkerSettings) -> WorkerDeploymentConfig:
-    """Returns the worker's version. Without a deployment name it is informational, and any worker serves any order.
+    """Returns the version with which the worker registers in Temporal.
 
-    With one, running orders move to the newest version automatically, and `workflow.patched` keeps them replayable. A
+    Without a deployment name in the settings, the version is only informational, and any worker serves any order.
+
+    With a deployment name, runs move to the newest version by themselves, and `workflow.patched` lets them replay. A
     version is always set, because Temporal would otherwise hash every module at startup to derive one.
     """
     versioned = settings.deployment_name is not None and settings.build_id is not None

@@ -101,9 +101,9 @@ async def _check_alone(cluster: Cluster, namespace: str) -> None:
 
 
 async def wait_for_end_of_run(cluster: Cluster, settings: WorkerSettings, waiting: Callable[[str], None]) -> None:
-    """Waits while the watcher's Lease names a `c5c3-orders run`, and passes the reason to `waiting`.
+    """Waits while the watcher's Lease belongs to a `c5c3-orders run`, and calls `waiting` with the reason.
 
-    A stopped `run` may start again until our watcher has taken the Lease.
+    It also waits if that `run` has stopped, because it can start again until our watcher has taken the Lease.
     """
     lease = f"{settings.operator_namespace}/{WATCHER_LEASE}"
     why = (
@@ -122,7 +122,10 @@ async def wait_for_end_of_run(cluster: Cluster, settings: WorkerSettings, waitin
 
 
 async def renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, bool]:
-    """Returns the Lease's holder and whether it is renewing. Detecting a stopped holder takes ten seconds."""
+    """Returns the holder of the named Lease, and whether the Lease was renewed while this call polled it.
+
+    The call takes ten seconds if the holder has stopped.
+    """
     first = await _lease_spec(cluster, namespace, name)
     holder = str(first.get("holderIdentity") or "")
     if not holder:

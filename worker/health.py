@@ -104,7 +104,7 @@ async def serve(
 
     A scrape runs the readiness check too, so the polling gauge does not depend on probes.
 
-    why_not_polling  the worker's own check, if readiness also covers another program
+    why_not_polling  the check for that gauge, if `why_not_ready` covers the watcher too, as in `c5c3-orders run`
     """
 
     async def readyz(_: web.Request) -> web.Response:

@@ -161,7 +161,10 @@ def _exit_after(seconds: float) -> None:
 
 
 class Readiness:
-    """Returns, when called, why the worker is not ready: its startup step, and later the result of its check."""
+    """The worker's readiness check. A call returns why the worker is not ready, or "" if it is.
+
+    During startup that is the current step. After `set_check`, it is the result of that check.
+    """
 
     def __init__(self) -> None:
         self._step = "starting"

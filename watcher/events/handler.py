@@ -42,8 +42,8 @@ class Enqueue(Protocol):
 class _Event(NamedTuple):
     """An object of a list or an event, parsed once.
 
-    named      the orders that it names
-    looked_up  the orders that depend on it without being named
+    named      the orders that the object names by its labels or its owner, or that it is itself
+    looked_up  the orders that depend on the object according to the index, such as the orders of a plane
     """
 
     key: Name
@@ -84,7 +84,11 @@ class EventHandler:
         return len(self._snapshots)
 
     def orphans(self, listed: Callable[[OrderRef], bool]) -> int:
-        """Counts the objects whose orders are all gone. `listed` is True for an order whose absence is certain."""
+        """Counts the objects whose orders are all gone.
+
+        `listed(order)` must return whether a list has covered that order. Only then does its absence from the index
+        mean that it is gone.
+        """
         count = 0
         for key, snapshot in self._snapshots.items():
             if any(ref not in self._index for ref in snapshot.orders):
@@ -112,6 +116,7 @@ class EventHandler:
     def _finish_list(self) -> None:
         was_first = self._first
         changed = self._changed
+        # `_changed` has only the orders that a page has recorded, so this leaves out malformed ones.
         unconverged = self._unconverged & changed
         self._first = False
         self._changed = set()
@@ -146,7 +151,7 @@ class EventHandler:
             self._enqueue(waiting)
 
     def remember(self, body: Object) -> None:
-        """Takes a snapshot of an object that was read directly, unless it has one. No order is signalled."""
+        """Takes a snapshot of an object that was read outside the stream, unless one exists. No order is signalled."""
         event = self._parsed(body)
         if event is not None and event.key not in self._snapshots:
             self._remember(event)
@@ -172,7 +177,10 @@ class EventHandler:
         return self._unreadable(event.key) if orders is None else orders
 
     def _record(self, event: _Event) -> set[OrderRef]:
-        """Updates the object's snapshot, and returns the orders to signal, including those that it named before."""
+        """Updates the object's snapshot and the index, and returns the orders to signal.
+
+        If the object's labels or owner have changed, the orders that it named before are signalled too.
+        """
         key = event.key
         body = event.body
         before = self._snapshots.get(event.key)
@@ -231,6 +239,7 @@ class EventHandler:
             unnamed=changes.unnamed(body),
         )
         before = self._snapshots.get(key)
+        # An unchanged object stays out of this, because each edit of the tally causes a new pass over the checkpoint.
         if before is None or (before.fingerprint_part, before.orders) != (snapshot.fingerprint_part, snapshot.orders):
             self._forget(key)
             self._index.tally.add(
@@ -276,7 +285,10 @@ class EventHandler:
         return _unless_malformed(lambda: cites(body.get("status") or {})) or frozenset()
 
     def _report_refused_login(self, ref: OrderRef, body: Object) -> None:
-        """Enqueues a served plane when one of its orders begins to report a refused login, so that it is probed."""
+        """Enqueues the order's plane if the order has just begun to report that Keystone refuses K-ORC's login.
+
+        The plane's reconciliation then probes that login. This applies only to a Ready plane that c5c3-orders serves.
+        """
         refused = korc.AUTHENTICATION_FAILED
         if refused in changes.unmet_reasons(body) and not self._index.reports(ref, refused):
             namespace, name = plane_of(body)
@@ -285,7 +297,10 @@ class EventHandler:
                 self._enqueue([plane])
 
     def _drop(self, ref: OrderRef) -> None:
-        """Removes an order from the index. Its claims are released, so orders with a collision are enqueued."""
+        """Removes an order from the index, and enqueues the orders of its plane that report a name collision.
+
+        The removed order's claims are released, so the name that they wait for may be free now.
+        """
         plane = self._index.plane(ref)
         colliding = self._index.waiting(Awaited.NAME)
         self._index.drop(ref)
@@ -293,8 +308,12 @@ class EventHandler:
             self._enqueue(others)
 
     def _link(self, ref: OrderRef, body: Object | None) -> None:
-        """Records this order's references, and enqueues the orders at their other end if they have changed."""
+        """Records which orders this order refers to or is referred to by, and enqueues those that the change affects.
+
+        `body` is None if the order is gone.
+        """
         others = self._index.links.update(ref, body)
+        # During the first list every reference is new. `watcher.queue.start` decides which orders are signalled then.
         if others and not self._first:
             self._enqueue(others)
 
@@ -305,7 +324,10 @@ class EventHandler:
         return not all(self._index.declares(ref, event.key[1]) for ref in event.named)
 
     def _concerned(self, key: Name, named: Iterable[OrderRef]) -> frozenset[OrderRef]:
-        """Returns those of the named orders that can have children in the object's namespace."""
+        """Returns those of the `named` orders that can have children in the object's namespace.
+
+        Any user can write an order's labels on an object, so the labels do not count in other namespaces.
+        """
         place = self._cluster, key[0]
         return frozenset(ref for ref in named if self._source.near(ref, place, self._index))
 

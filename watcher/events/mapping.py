@@ -59,7 +59,7 @@ def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
 
 
 def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
-    """Returns None, which means that no child counts as undeclared."""
+    """The default for `EventSource.keeps`. Returns None, which means that all of an order's children may stay."""
     return None
 
 
@@ -67,17 +67,17 @@ def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
 class EventSource:
     """One watched kind: which changes count, and which orders they affect.
 
-    facts                  the fields that count as a change
+    facts                  returns the fields of an object that count as a change
     names                  the orders that an object names; they are also signalled when it stops naming them
-    near                   the places where an object affects a named order, because any user can write labels
+    near                   whether a named order can have children in a place; elsewhere its labels may be forged
     looked_up              the orders that depend on an object without being named
     awaited_by             the orders whose wait an event of the object may end, even if `facts` are unchanged
-    kept                   whether to track an object of this name that names no order, to detect its deletion
+    kept                   whether to keep a snapshot of an object of this name even if it concerns no order
     on_targets             the kind is watched on target clusters too
-    is_followed            planes name the objects, and the Secrets that these name count too
+    is_followed            the objects are servers that planes name, such as a MariaDB; their Secrets count too
     is_child               the objects are created for the orders that they affect
     irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
-    keeps                  an order's declared children; others with its labels may come from a restored backup
+    keeps                  returns an order's predicate for the names of children that may stay; others are removed
     """
 
     kind: Kind
@@ -101,7 +101,10 @@ class EventSource:
 
     @property
     def is_plane(self) -> bool:
-        """True for the planes that orders name. Served planes have a second source, in which they are orders."""
+        """True if this source watches ControlPlanes as the objects that orders depend on.
+
+        If c5c3-orders serves planes itself, a second source watches them as orders. This is False for that source.
+        """
         return self.kind == CONTROL_PLANE and not self.is_order
 
 
@@ -125,7 +128,7 @@ def either(*mappings: Mapper) -> Mapper:
 
 
 def by_labels(kind: Kind, *, at_home: bool = False) -> Mapper:
-    """Maps a child to the order in its labels.
+    """Returns a mapping from a child to the order of this kind that the child's labels name.
 
     The labels for name, namespace and cluster are all required, though the cluster may be empty. With `at_home`, the
     kind is served only on the management cluster and has no cluster label.
@@ -199,7 +202,10 @@ def _plane_namespace(ref: OrderRef, index: Index) -> str | None:
 
 
 def citing_deleted(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
-    """Maps a K-ORC object that is being deleted to the orders whose status names its Keystone id."""
+    """Maps a K-ORC object that is being deleted to the orders whose status names its Keystone id.
+
+    A KeystoneService names the other services of its type, and its status is outdated once one of them is gone.
+    """
     return () if changes.not_deleted(body) else index.citing(changes.ids(body)[0])
 
 
@@ -280,7 +286,11 @@ def by_nested_secret(cluster: str, body: Object, index: Index) -> Iterable[Order
 
 
 def by_secret_name(delivering: Sequence[str]) -> Lookup:
-    """Maps a Secret without labels to the orders that deliver under its name, and those whose plane names it."""
+    """Returns a lookup from a Secret to the orders that depend on it, by its name and regardless of its labels.
+
+    Those are an order `shop` for the Secret `shop-credentials`, and the orders whose plane or server names the Secret.
+    `delivering` has the kinds of order that deliver a Secret.
+    """
 
     def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
         name = body["metadata"]["name"]

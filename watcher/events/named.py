@@ -19,7 +19,10 @@ _log = logging.getLogger(__name__)
 
 
 async def remember_named_secrets(index: Index, streams: Callable[[], Sequence[Stream]]) -> None:
-    """Takes a snapshot of each Secret that a plane or a server begins to name. Runs until it is cancelled."""
+    """Takes a snapshot of each Secret that newly appears in the spec of a plane or of a server such as a MariaDB.
+
+    It runs until it is cancelled.
+    """
     known = frozenset[Dependency]()
     while True:
         await index.named_changed.wait()

@@ -42,7 +42,11 @@ class Snapshot(NamedTuple):
 
 
 def is_routine(type_: str, body: Object, before: Snapshot | None, after: Snapshot | None) -> bool:
-    """True if the event is the creation of an object without status, or a change by its controller or by us."""
+    """True if the event belongs to the normal life of an object, so that a Ready order may be able to ignore it.
+
+    Routine events are a creation without status, a status update, our own write of the real name, and the start of a
+    deletion. An edit by somebody else is not routine, and neither is a changed Keystone id or a change of order.
+    """
     if before is None:
         return type_ == "ADDED" and changes.without_status(body)
     if after is None or after.orders != before.orders or after.lost_our_marks(before):

@@ -25,7 +25,7 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
     kinds.VAULT_DYNAMIC_SECRET: (changes.ready_child, changes.not_deleted),
     kinds.SECRET: (changes.secret, changes.not_deleted),
 }
-"""The fields that count as a change, and the test for a healthy child, of kinds that differ from the default."""
+"""The fields that count as a change, and the predicate for a healthy child, of kinds that differ from the default."""
 
 
 def sources_of(registry: Registry) -> tuple[EventSource, ...]:
@@ -61,7 +61,11 @@ def _followed(registry: Registry, resource: Kind) -> EventSource:
 
 
 def _keeps(kind: OrderKind, ref: OrderRef, body: Object) -> Keeps | None:
-    """Returns a test for the names that a reconciliation would not delete: declared ones, and those of no child."""
+    """Returns a predicate that is False for the name of a child that the order's next reconciliation would delete.
+
+    Such a name has the form of this order's children, but the order does not declare it, as after a restored backup.
+    Returns None if the kind has no rule for which children stay.
+    """
     if kind.identity.keeps is None:
         return None
     declared = kind.identity.keeps(ref, OrderSeen(spec=body.get("spec") or {}, status=body.get("status") or {}))
@@ -106,7 +110,10 @@ def _children(registry: Registry, resource: Kind) -> EventSource:
 
 
 def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapper]:
-    """Yields the ways in which these children name their order: by labels, and beside the order by their owner."""
+    """Yields the mappings from these children to their order.
+
+    Every child is mapped by its labels. A child in the order's own namespace is also mapped by its owner reference.
+    """
     # On a target cluster tenants can write any label, so labels count there only beside Keystone.
     labels = mapping.by_labels(kind.resource, at_home=not kind.on_targets)
     yield labels if children.beside is Beside.KEYSTONE else mapping.on_management(labels)

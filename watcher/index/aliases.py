@@ -18,7 +18,10 @@ _Order = tuple[str, str, str]
 
 
 class Names:
-    """Finds the name under which each order of a target cluster is served, by its uid and the registrations' ages."""
+    """Chooses one cluster name for each order of a target cluster that is registered under several names.
+
+    If `edge` and the newer `edge-2` both list an order with the same uid, the order is served as one of `edge`.
+    """
 
     def __init__(self) -> None:
         self._registered: dict[str, Registration] = {}
@@ -44,7 +47,10 @@ class Names:
                 del self._named[order]
 
     def deregister(self, cluster: str) -> list[OrderRef]:
-        """Forgets the cluster's orders; returns those that are served under another name from now on."""
+        """Forgets a cluster name and its orders. Returns the orders that pass to another name of the same cluster.
+
+        If `edge` and `edge-2` are one cluster and `edge` is removed, `shop/db@edge` is returned as `shop/db@edge-2`.
+        """
         gone = [ref for ref in self._uids if ref.cluster == cluster]
         served = [self._uids[ref] for ref in gone if self.served(ref) == ref]
         for ref in gone:
@@ -54,12 +60,12 @@ class Names:
         return [min(self._named[order], key=self._age) for order in served if order in self._named]
 
     def served(self, ref: OrderRef) -> OrderRef:
-        """Returns the order's reference under the oldest registration that lists it."""
+        """Returns `ref` with the oldest of the cluster names under which that order is listed."""
         order = self._uids.get(ref)
         return min(self._named[order], key=self._age) if order else ref
 
     def doubles(self) -> Counter[tuple[str, str]]:
-        """Counts the orders served under an older name of their cluster, by (duplicate name, served name)."""
+        """Counts the orders that are listed under two names of one cluster. The key is (newer name, oldest name)."""
         counts = Counter[tuple[str, str]]()
         for named in self._named.values():
             if len(named) > 1:

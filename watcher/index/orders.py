@@ -85,7 +85,10 @@ class Index:
         return orders
 
     def citing(self, id_: str) -> set[OrderRef]:
-        """Returns the orders whose status names this Keystone id of another owner's resource."""
+        """Returns the orders whose status names this Keystone id as a resource that is not their own.
+
+        A KeystoneService does that for the other services of its type.
+        """
         return {ref for ref, ids in self._cites.items() if id_ in ids}
 
     def reports(self, ref: OrderRef, reason: str) -> bool:
@@ -95,8 +98,8 @@ class Index:
     def surroundings(self, ref: OrderRef) -> bytes:
         """Returns a digest of what a known order depends on, besides itself and its children.
 
-        That is its view of the plane, the objects that the plane names, the orders at the other end of its references,
-        the registrations of its own and of Keystone's cluster, and the kinds of children that it does without.
+        That is the part of the plane that it reads, the objects that the plane names, the orders linked to it, the
+        registrations of its own and of Keystone's cluster, and which optional kinds of children lack their CRD.
         """
         plane = self._entries[ref].plane
         views = self.planes.get(plane)
@@ -113,6 +116,7 @@ class Index:
         followed_by_others = set(self.registry.followed_kinds).difference(use.follows if use else ())
         total = 0
         for reference in self._references.get(plane, ()):
+            # A server that only other kinds use, such as a MariaDB for a vhost, must not change this order's digest.
             if reference[0] in followed_by_others:
                 continue
             for _, cluster, namespace, name in (reference, *self._nested.get(reference, ())):
@@ -129,7 +133,7 @@ class Index:
         return [ref for kind in kinds for ref in self.of_kind(kind)]
 
     def _lacking(self, kind: str) -> list[Kind]:
-        """Returns the kinds of an order's optional children whose CRD is missing, such as K-ORC's Region."""
+        """Returns the optional kinds of children, such as K-ORC's Region, that this kind of order lacks a CRD for."""
         return [
             children.resource
             for children in self.registry[kind].children
@@ -147,7 +151,7 @@ class Index:
         return after.changed(before, self.of_plane(plane)) if before else self.of_plane(plane)
 
     def of_kind(self, kind: str) -> frozenset[OrderRef]:
-        """Returns the orders of a kind, each under the cluster name by which it is served."""
+        """Returns the orders of a kind. If a cluster has several names, its orders appear under the oldest only."""
         return frozenset(self.names.served(ref) for ref in self._entries if ref.kind == kind)
 
     def plane(self, ref: OrderRef) -> Plane | None:
@@ -166,7 +170,7 @@ class Index:
         return ref in self._entries and self._entries[ref].unreported
 
     def declares(self, ref: OrderRef, name: str) -> bool:
-        """True if the order declares a child of this name, or if its declared children are unknown."""
+        """False if a reconciliation of the order would delete a child of this name. True otherwise, or if unknown."""
         keeps = self._entries[ref].keeps if ref in self._entries else None
         return keeps is None or keeps(name)
 
@@ -216,7 +220,7 @@ class Index:
                 del self._orders_of[plane]
 
     def drop_cluster(self, cluster: str) -> list[OrderRef]:
-        """Forgets the cluster's orders; returns those that are served under another name of it from now on."""
+        """Forgets a cluster name and its orders. Returns the orders that pass to another name of the same cluster."""
         freed = self.names.deregister(cluster)
         self.registrations.pop(cluster, None)
         for ref in [ref for ref in self._entries if ref.cluster == cluster]:
@@ -261,15 +265,15 @@ class Index:
 
     @property
     def named(self) -> frozenset[Dependency]:
-        """All objects that planes or their servers name. The event `named_changed` is set when they may differ."""
+        """All objects that the specs of planes and of their servers name. `named_changed` is set after an update."""
         return frozenset[Dependency]().union(*self._references.values(), *self._nested.values())
 
     def is_named(self, reference: Dependency) -> bool:
-        """True if a plane, or an object that a plane names, names this object."""
+        """True if the spec of a plane, or of one of its servers such as a MariaDB, names this object."""
         return any(reference in named for named in chain(self._references.values(), self._nested.values()))
 
     def has_keystone(self, cluster: str, namespace: str) -> bool:
-        """True if some plane has its Keystone, and so the database that its orders share, in this namespace."""
+        """True if some plane has its Keystone in this namespace. The MariaDB for that plane's orders is there too."""
         return (cluster, namespace) in self._keystones.values()
 
     def of_plane(self, plane: Plane) -> frozenset[OrderRef]:

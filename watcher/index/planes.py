@@ -21,7 +21,10 @@ from workflows.reconcile.order import OrderRef
 
 
 class PlaneViews:
-    """Computes each order's view of one version of a plane. Raises ValueError if the plane is malformed."""
+    """Computes, for one version of a plane, a digest of the part that each order reads: the order's *view*.
+
+    Raises ValueError if the plane is malformed.
+    """
 
     def __init__(self, body: Object, registry: Registry) -> None:
         whole = ControlPlane.model_validate(body).lean()
@@ -48,7 +51,7 @@ class PlaneViews:
         return self._views[key]
 
     def changed(self, before: PlaneViews, orders: Iterable[OrderRef]) -> frozenset[OrderRef]:
-        """Returns the orders whose view differs from their view of the earlier version."""
+        """Returns those of the `orders` whose view of this version of the plane differs from their view of `before`."""
         if (self._life, self._shared, self.plane.spec) == (before._life, before._shared, before.plane.spec):
             # Only the lists of namespaces differ. Comparing an order's entries is cheaper than building its view.
             orders = (ref for ref in orders if self._listed(ref.namespace) != before._listed(ref.namespace))
@@ -61,6 +64,7 @@ class PlaneViews:
         kind = self._registry[ref.kind]
         entries, allowed = self._listed(ref.namespace)
         plane = narrowed(self.plane, map(NamespaceAssignment.model_validate, entries), allowed)
+        # A frozen order reports only the refusal, so no other edit of the plane needs to signal it.
         if refusal := kind.consent(ref, plane.key, plane):
             return refusal.message
         shared = self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster]
@@ -75,7 +79,11 @@ class PlaneViews:
 
 
 def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -> object:
-    """Returns the fields and gates that all orders of a kind read. A `remote` order is not on Keystone's cluster."""
+    """Returns the part of a plane that every order of this kind reads: fields of its spec, and the gates' result.
+
+    login   the text that names the plane's admin login, or ""
+    remote  the orders are on another cluster than the plane's Keystone
+    """
     if kind.plane is None:
         return None
     spec: dict[str, Any] = plane.spec.model_dump()
@@ -89,6 +97,7 @@ def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -
         for parent in parents:
             part = part[parent]
         del part[field]
+    # A new admin login may change neither spec nor gates, and must still signal the orders that depend on it.
     if login and admin_credential in kind.plane.gates:
         return [spec, kind.gate(plane), login]
     return [spec, kind.gate(plane)]

@@ -17,7 +17,10 @@ from workflows.reconcile.order import OrderRef
 
 
 class _End(NamedTuple):
-    """One end of a reference. Two orders are linked if their ends differ only in `is_target`."""
+    """One end of a reference between two orders, such as a role assignment (source) and its user (target).
+
+    Two orders are linked if they have ends that are equal except for `is_target`.
+    """
 
     reference: Reference
     key: tuple[str, ...]
@@ -51,7 +54,7 @@ class References:
         return {other for end in opposite for other in self._orders.get(end, ())} - {ref}
 
     def digest(self, ref: OrderRef) -> int:
-        """Returns a number that changes whenever an order at the other end of this order's references does."""
+        """Returns a number that changes when an order linked to this one appears or goes, or when a target changes."""
         total = 0
         for end, _ in self._ends.get(ref, ()):
             opposite = end._replace(is_target=not end.is_target)

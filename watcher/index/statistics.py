@@ -121,7 +121,10 @@ class OrderStatistics:
         return Counter(ref.kind for ref in self._unfinished)
 
     def _note_rotation(self, ref: OrderRef, body: Object) -> None:
-        """Records when the next rotation is due. A raised generation is due from the first event that shows it."""
+        """Records when the order's next rotation is due, and whether its last rotation is unfinished.
+
+        A rotation that the spec requests has no date. It counts as due since the first event that showed the request.
+        """
         before = self._rotations.pop(ref, None)
         rotation = self._registry[ref.kind].rotation
         if rotation is None:

@@ -36,7 +36,10 @@ class Tally:
                 del self._totals[owner]
 
     def at(self, place: tuple[str, str, str]) -> Total:
-        """Returns the total of the objects that have this cluster, namespace and name, and name no order."""
+        """Returns the total of the objects at this (cluster, namespace, name) that are no order's children.
+
+        A Secret that a plane names is such an object.
+        """
         return self._totals.get(place, Total())
 
     def of(self, ref: OrderRef) -> Total:

@@ -34,7 +34,7 @@ class Pace:
     silence     a watch without data for this long is closed; bookmarks come every 60, readiness allows 90
     lived_long  a watch that lasted this long resumes at once and resets the backoff
     watch       the watch timeout requested from the server, plus a jitter of up to 50%
-    outage      after this long without data, the orders that need the cluster have begun to back off
+    outage      data after a gap this long calls `on_recovery`, because orders have begun to back off by then
     """
 
     silence: float = 70.0
@@ -206,7 +206,10 @@ class Stream:
             self._trouble.sentence = ""
 
     def _next_pause(self) -> float:
-        """Counts a failure, and returns an exponential back-off with jitter, so that streams reconnect apart."""
+        """Counts a failure, and returns the seconds until the next attempt.
+
+        The pause grows exponentially. It is random, so that the streams do not all reconnect at the same moment.
+        """
         limit = doubled(self._pace.first_pause, self._trouble.failures, self._pace.longest_pause)
         self._trouble.failures += 1
         return random.uniform(0, limit)

@@ -67,10 +67,10 @@ class Checkpoint:
             self.is_current = self._stored[RELEASE] == self._release
 
     def changed(self, orders: Iterable[OrderRef]) -> list[OrderRef]:
-        """Returns the orders that differ from the checkpoint, those that most likely need a repair first.
+        """Returns the orders that differ from the checkpoint, sorted by how likely they are to need a repair.
 
-        After an upgrade all may differ. Two rankings alternate: by the latest write to an order's objects, and by how
-        unusual its number of children is for its kind, because a deletion leaves no write.
+        After an upgrade all may differ, so the sequence matters. It alternates between the orders with the most recent
+        write, and those with an unusual number of children for their kind, which may have lost a child.
         """
         totals = {ref: self._index.tally.of(ref) for ref in orders}
         alike = Counter((ref.kind, total.objects) for ref, total in totals.items())

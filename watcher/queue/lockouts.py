@@ -116,7 +116,10 @@ class LockoutListener:
 
 
 def _place(of: OrderRef | Lockout) -> tuple[str, bool]:
-    """Returns the namespace, and whether it is on a target cluster. The cluster's name is left out, as it may vary."""
+    """Returns the tenant's namespace, and whether it is on a target cluster. This matches lockouts with orders.
+
+    The cluster's name is left out, because a cluster can be renamed or registered under two names.
+    """
     return of.namespace, bool(of.cluster)
 
 

@@ -33,11 +33,11 @@ _log = logging.getLogger(__name__)
 
 
 class _Available(NamedTuple):
-    """The orders that wait for an available dependency.
+    """The orders that still wait for a dependency, such as OpenBao, although its probe succeeds.
 
-    age       seconds since all of them were signalled
-    trials    how often one of them has been signalled since
-    trial_at  the age at the latest signal
+    age       seconds since all of the orders were signalled together
+    trials    how often a single order has been signalled since then, to find out whether it can continue
+    trial_at  the value of `age` at the latest trial
     """
 
     orders: frozenset[OrderRef]
@@ -114,7 +114,10 @@ class Probes:
 
 
 def _unsealed(server: str, pair: Mapping[str, bytes]) -> bool:
-    """True if OpenBao answers its health check. An untrusted certificate counts too, since only a step can mend it."""
+    """True if OpenBao answers its health check, or if its certificate is not trusted.
+
+    An untrusted certificate counts as available, because only an order's step can repair the trust.
+    """
     # hvac is slow to import.
     from activities.clients.openbao.connection import OpenBaoConnection, tls
 

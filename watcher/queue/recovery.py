@@ -55,7 +55,10 @@ class Recovery:
         self._suspected.set()
 
     async def _enqueue_orphans(self) -> None:
-        """Signals each open run whose order is missing in a first list, because it was deleted while unwatched."""
+        """Signals the open runs whose order is missing from the first list of its kind, so that they end.
+
+        Such an order was deleted while no watcher was running.
+        """
         pause = 0.5
         while True:
             # One query for each kind serves all lists so far, because a cluster can have hundreds of namespaces.
@@ -97,6 +100,7 @@ class Recovery:
                 self._queue.enqueue(stopped)
 
     async def _lacks_most_runs(self) -> bool:
+        # An order that still awaits its signal may rightly have no run yet.
         started = len(self._index) - self._queue.backlog - self._queue.pending
         count = await self._signaller.count_open_runs() if started > 0 else None
         return count is not None and count < started / 2

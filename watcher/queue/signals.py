@@ -81,7 +81,10 @@ class Signaller(Protocol):
         """Returns the orders whose run is open on another task queue. Raises `NotAccepted`."""
 
     async def end_stranded_run(self, ref: OrderRef) -> bool:
-        """Terminates the order's run, and returns True, if it is open on another task queue. Raises NotAccepted."""
+        """Terminates the order's run if it is open on another task queue than ours. Returns whether it did.
+
+        Raises `NotAccepted`.
+        """
 
     async def queued_tasks(self) -> int:
         """Returns the number of tasks that wait for a busy worker. It is zero if unknown, or if no worker polls."""

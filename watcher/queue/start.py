@@ -43,7 +43,10 @@ class Start:
         self._listing.add(cluster)
 
     def listed(self, cluster: str, unconverged: Sequence[OrderRef]) -> None:
-        """Takes the orders of a first list that are not Ready, and holds them until the other lists are complete."""
+        """Receives the orders that a kind's first list shows as not Ready, and queues their signals.
+
+        While the cluster's orders are still held back for its other lists, these are held back too.
+        """
         if cluster in self._held:
             self._held[cluster] += unconverged
         else:
@@ -70,6 +73,7 @@ class Start:
         in_time = await _answered(streams, HELD_SECONDS)
         unconverged = self._held.pop(cluster)
         self._queue.add_to_backlog(unconverged, ())
+        # One list that never completes must not keep the Ready orders from being checked.
         if not await _answered(streams, COMPARED_SECONDS - HELD_SECONDS):
             self._enqueue_ready(cluster, every=is_again)
             await _answered(streams)
@@ -96,7 +100,11 @@ class Start:
         return [ref for ref in self._index if cluster in ("", ref.cluster) or ref in beside]
 
     def _enqueue_ready(self, cluster: str, *, every: bool) -> tuple[int, int]:
-        """Enqueues the Ready orders that differ from the checkpoint, or `every` one. Returns how many, of how many."""
+        """Adds to the backlog the cluster's Ready orders that differ from the checkpoint.
+
+        It adds all Ready orders if `every` is set, or if the checkpoint is from another release. Returns the number of
+        added orders and the number of Ready orders.
+        """
         others = self._listing - {cluster}  # their own starts compare their orders
         ready = [ref for ref in self._orders(cluster) if self._index.is_ready(ref) and ref.cluster not in others]
         changed = self._checkpoint.changed(ready)

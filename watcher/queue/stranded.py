@@ -46,12 +46,16 @@ class Stranded:
                 level = logging.WARNING
 
     async def _search_and_move(self, seconds: float) -> None:
-        """Lists the stranded runs once, and moves each whose order is in the index, or enters it within `seconds`."""
+        """Lists the runs on other task queues once, and restarts those of our orders on our queue. Takes `seconds`.
+
+        A run whose order is not in the index yet is restarted if the order appears within that time.
+        """
         next_search = time.monotonic() + seconds
         stranded = set(await self._signaller.stranded_runs())
         if stranded:
             _log.warning("%d runs are on another task queue: those of our orders are started again", len(stranded))
         while stranded and time.monotonic() < next_search:
+            # Orders that are not Ready go first, because somebody is waiting for them.
             ours = sorted((ref for ref in stranded if ref in self._index), key=self._index.is_ready)
             for ref in ours[:_PER_SECOND]:
                 await self._move(ref)

@@ -43,8 +43,8 @@ class Rates:
     """The work queue's limits. Times are in seconds.
 
     fold        minimum interval between two signals to an order
-    fold_child  the same for events of children; each signal costs a run four history events and a workflow task
-    hold        how long events of children wait at most for their order's status
+    fold_child  that interval for events of children; longer, as a signal costs four history events and a workflow task
+    hold        the longest time that events of children are held back while their order has no current status
     per_second  signals per second in total, with a burst of one second's worth
     cold        signals per second to converged orders at a cold start
     """
@@ -64,8 +64,8 @@ class _Signal:
     """A pending signal.
 
     of_child               all its events came from children
-    irrelevant_when_ready  a Ready order can ignore all its events that have no `origin` key
-    unhealthy              the `origin` keys whose latest event matters to a Ready order
+    irrelevant_when_ready  a Ready order can ignore all those of its events that were enqueued without `origin`
+    unhealthy              the objects, by their `origin`, whose latest event a Ready order cannot ignore
     refused_at             when Temporal last rejected it
     alone                  Temporal rejects this order but accepts others
     """
@@ -165,7 +165,8 @@ class WorkQueue:
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
         for ref in map(self._index.names.served, orders):
-            if not irrelevant_when_ready and origin is None:  # any other signal may be dropped later
+            # This signal is sure to be sent, so it replaces the one in the backlog. Any other may be dropped later.
+            if not irrelevant_when_ready and origin is None:
                 self._backlog.discard(ref)
             due = max(now, self._signalled_at.get(ref, 0.0) + fold)
             signal = self._pending.get(ref)
@@ -204,7 +205,10 @@ class WorkQueue:
                 group.create_task(self._send(ref)).add_done_callback(lambda _: slots.release())
 
     async def _next(self) -> OrderRef:
-        """Waits until a signal is due. It stays in `_pending`, so that further events fold into it."""
+        """Waits until a signal is due, and returns its order.
+
+        The signal stays in `_pending` until it is sent, so that further events are merged into it.
+        """
         while True:
             self._wake.clear()
             self._collect_due()
@@ -233,7 +237,10 @@ class WorkQueue:
                 self._due.add(ref, self._index.tenant(ref), first=self._index.statistics.is_pressing(ref))
 
     def _is_held(self, ref: OrderRef, signal: _Signal) -> bool:
-        """True while events of children wait for the order's status, because its steps are watching them anyway."""
+        """True if the signal is to wait, because it has only events of children and the order has no current status.
+
+        The order's steps are still running then, and watch those children themselves. `Rates.hold` limits the wait.
+        """
         is_recent = time.monotonic() - signal.since < self._rates.hold
         return signal.of_child and is_recent and self._index.is_unreported(ref)
 
@@ -251,6 +258,7 @@ class WorkQueue:
             del self._in_flight[ref]
             self._signalled_at[ref] = signalled_at
             self._forget_later(ref, signalled_at)
+            # `_schedule` leaves out an order that is in flight, so a retry or a new event is scheduled only now.
             if again := self._pending.get(ref):
                 again.due = max(again.due, signalled_at + again.fold)
                 self._schedule(ref, again)
@@ -294,6 +302,7 @@ class WorkQueue:
         self._last_error = ""
         _log.info("Temporal accepts signals again; %d were kept", len(self._pending))
         for ref, signal in self._pending.items():
+            # The outage is over, so its signals need not wait for the end of their back-off.
             if signal.attempts and not signal.alone:
                 signal.due = min(signal.due, time.monotonic())
                 self._schedule(ref, signal)
@@ -318,6 +327,7 @@ class WorkQueue:
                 self._backlog.filled.clear()
                 await self._backlog.filled.wait()
             elif len(self._due) >= self._rates.concurrency:
+                # The queue is kept short, so that the signal for a new event does not wait behind the backlog.
                 await asyncio.sleep(0.05)
             elif ref := self._backlog.urgent.pop():
                 self.enqueue([ref])

@@ -71,7 +71,10 @@ async def _lacks_crd(cluster: Cluster, kind: Kind, namespace: str) -> bool:
 
 
 class OtherInstallations:
-    """Detects installations with their watcher's Lease in another namespace, which serve the same orders."""
+    """Detects other installations of c5c3-orders in this cluster, by a watcher's Lease in another namespace.
+
+    They would serve the same orders as this one.
+    """
 
     def __init__(self, cluster: Cluster, namespace: str) -> None:
         self._cluster = cluster
@@ -80,7 +83,11 @@ class OtherInstallations:
         self._may_list = True
 
     async def check(self, *, take_over: bool) -> None:
-        """Raises CannotStart if one of them is running, or has an external Temporal and `take_over` is False."""
+        """Raises CannotStart if another installation is renewing its Lease.
+
+        Without `take_over`, it also raises for an idle Lease of an installation with an external Temporal, because the
+        workers of that installation may still be running.
+        """
         for lease in await self._leases():
             namespace = lease["metadata"]["namespace"]
             if not Installation.of(lease).is_run and not take_over:
@@ -96,7 +103,10 @@ class OtherInstallations:
             self._stopped.add(lease["metadata"]["resourceVersion"])
 
     async def started(self) -> str:
-        """Waits until one of them writes its Lease, and returns a message. It cannot see our Lease, so we must stop."""
+        """Waits until another installation writes its Lease, and returns a message that names the Lease.
+
+        The caller must then stop, because the other installation does not look for our Lease.
+        """
         while True:
             with suppress(ClusterError):
                 for meta in (lease["metadata"] for lease in await self._leases()):

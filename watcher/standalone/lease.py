@@ -22,7 +22,7 @@ from workflows.reconcile import times
 
 
 class SoleLeader(Leader):
-    """Holds the watcher's Lease for `run`. It reports the Lease's loss before another process can take it.
+    """Holds the watcher's Lease for `c5c3-orders run`, and gives up before another process can take it.
 
     take_over  also take the Lease of an installation with an external Temporal, once it is no longer renewed
     """
@@ -70,7 +70,10 @@ class SoleLeader(Leader):
         return f"{self._where} could not be renewed for {allowed:g} s"
 
     def seconds_until_alone(self) -> float:
-        """Returns how long a replaced installation's steps may still run. Its watcher stops before its workers."""
+        """Returns how many seconds to wait for the last steps of the installation whose Lease was taken over.
+
+        Its workers may outlast its watcher. The result is 0 if the Lease was new or came from another `run`.
+        """
         if self._previous is None or Installation.of(self._previous).is_run:
             return 0
         renewed = times.parsed((self._previous.get("spec") or {}).get("renewTime") or "")

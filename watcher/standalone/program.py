@@ -175,7 +175,10 @@ class _Run:
             await self._leader.release()
 
     def _start_part(self, part: Coroutine[Any, Any, str]) -> None:
-        """Runs a part in the background, and ends the process when it ends. The part returns the cause as text."""
+        """Runs a coroutine, such as the watcher, in the background. If it ends, the process exits with 1.
+
+        The coroutine returns why it has ended, as text for the log.
+        """
 
         async def followed(ended: Awaitable[str]) -> None:
             try:
@@ -221,7 +224,10 @@ class _Run:
         return await kubeconfig.connect(file, self._options.context, person=False)
 
     def _registry(self, *, planes: bool) -> Registry:
-        """Returns the served kinds. The worker always needs `planes`, so that the run of an unserved plane ends."""
+        """Returns the kinds to serve. ControlPlane is among them if `planes` is True.
+
+        The worker always passes True, so that it can end the run of a plane that is no longer served.
+        """
         namespaces = self._settings.plane_namespaces if planes else None
         return served_kinds(namespaces, rotations=self._settings.serves_rotations)
 

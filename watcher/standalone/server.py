@@ -60,7 +60,10 @@ def find_program() -> str:
 
 
 def choose_port(given: int | None, usual: int, option: str) -> int:
-    """Returns the given port. Without one, returns the usual port if it is free, or else any. Raises CannotStart."""
+    """Returns a port to listen on: `given`, or else `usual` if it is free, or else any free port.
+
+    Raises CannotStart if `given` cannot be used. `option` is the option to name in that error.
+    """
     try:
         return _try_port(usual if given is None else given)
     except OSError as error:
@@ -181,7 +184,10 @@ def _flags(namespace: str) -> list[str]:
 
 
 def _environment() -> dict[str, str]:
-    """Returns our environment without the settings of another Temporal. A version manager's shim needs the rest."""
+    """Returns the environment for the Temporal server: ours, without the `TEMPORAL_*` and `C5C3_*` variables.
+
+    The other variables stay, because `temporal` may be a version manager's wrapper that needs them.
+    """
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("TEMPORAL_", "C5C3_"))}
     # Without USER, the server does not start for a uid that has no passwd entry.
     return {"USER": "c5c3", **kept}

@@ -77,7 +77,10 @@ class GroupName(NamedTuple):
     domain: str = ""
 
     def __str__(self) -> str:
-        """Returns the form that `group_name` parses. A name that contains `@` gets another, also without a domain."""
+        """Returns `NAME` or `NAME@DOMAIN`, as `group_name` parses it.
+
+        A name such as `dev@corp` without a domain becomes `dev@corp@`, so that `corp` is not read as the domain.
+        """
         if self.domain or "@" in self.name:
             return f"{self.name}@{self.domain}"
         return self.name
@@ -138,7 +141,7 @@ def kinds_of(known: Sequence[Kind], text: str) -> frozenset[str]:
 
 
 def is_whole_order(word: str) -> bool:
-    """True for `KIND/PLACE` and `KIND:PLACE`, and False for a kind alone."""
+    """True if this one argument has both a kind and a name, as in `ksuser/owner` or `ksuser:shop/owner`."""
     return "/" in word or ":" in word
 
 
@@ -148,7 +151,10 @@ def names_orders(args: Sequence[str]) -> bool:
 
 
 def each_order(args: Sequence[str]) -> list[Sequence[str]]:
-    """Splits `KIND PLACE PLACE...` or `KIND/PLACE KIND/PLACE...` into the arguments of each order."""
+    """Splits arguments that name several orders into the arguments of each order.
+
+    `ksuser a b` gives `ksuser a` and `ksuser b`. `ksuser/a ksproj/b` gives `ksuser/a` and `ksproj/b`.
+    """
     if len(args) == 1 or is_whole_order(args[0]):
         return [(word,) for word in args]
     return [(args[0], word) for word in args[1:]]
@@ -169,7 +175,7 @@ def order(
     PLACE is `[NAMESPACE/]NAME[@CLUSTER]`. The flags are the values of -n and --cluster.
 
     context_namespace  returns the namespace of the kubeconfig's context, which is used if no other is given
-    default_kind       the command's usual kind, as `rotate` has one. PLACE alone is enough then
+    default_kind       the kind to assume if the arguments have only PLACE, as in `rotate shop/owner`
     any_namespace      the order need not have a namespace, because `list` then searches all
     """
     if len(args) == 1:
@@ -197,7 +203,10 @@ def _kind_and_place(
     context_namespace: Callable[[], str],
     default_kind: str,
 ) -> list[str]:
-    """Splits a single argument into the kind and the place. Only `A/B` is ambiguous: A is a kind or a namespace."""
+    """Splits a single argument, such as `ksuser/shop/owner`, into the kind and `[NAMESPACE/]NAME[@CLUSTER]`.
+
+    Only the form `A/B` is ambiguous, because A may be a kind or a namespace.
+    """
     parts = re.split("[:/]", word, maxsplit=1)
     if ":" in word or word.count("/") > 1:  # ksuser:shop/owner, ksuser/shop/owner
         return parts
@@ -226,7 +235,10 @@ def _kind_and_place(
 
 
 def agreed(option: str, argument: str | None, flag: str | None) -> str:
-    """Returns a value that may be given in the argument or as an option. Raises an error if the two differ."""
+    """Returns a value, such as the namespace, that may be given both inside an argument and by the flag `--option`.
+
+    Returns "" if neither has it. Raises a usage error if the two differ.
+    """
     if argument and flag and argument != flag:
         raise click.UsageError(f"The {option} is given twice: {argument!r} and --{option} {flag!r}.")
     return argument or flag or ""

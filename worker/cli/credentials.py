@@ -70,7 +70,10 @@ def _delivers(kind: OrderKind, ref: OrderRef, name: str) -> bool:
 
 
 def _is_own(kind: OrderKind, ref: OrderRef, uid: str, secret: Object) -> bool:
-    """True if this order has delivered the Secret, and not a person or another kind's order of the same name."""
+    """True if this order has delivered the Secret.
+
+    A Secret of that name may also come from a person, or from an order of another kind that has the same name.
+    """
     meta = Meta.model_validate(secret["metadata"])
     marks = kind.marks(ref, uid)
     if (EXTERNAL_SECRET, meta.name) in marks.also:  # External Secrets writes it, so the order's ExternalSecret owns it

@@ -42,7 +42,7 @@ class Order(Model):
     """One order. `cluster` is `management` or a target cluster's name; `reason` and `message` explain its state.
 
     reasons    those of all its conditions
-    finalized  it has the product's finalizer
+    finalized  it still has the product's finalizer
     foreign    it is a ControlPlane that the product has not reported on
     raw        its spec and its status
     """
@@ -93,7 +93,10 @@ class Order(Model):
         return self.ref.workflow_id.partition(":")[2]
 
     def kubectl_name(self, namespace: str) -> str:
-        """Returns a name such as `keystoneuser.c5c3.io/owner`. Another namespace than this one is included."""
+        """Returns a name such as `keystoneuser.c5c3.io/owner`.
+
+        If the order is not in `namespace`, its own namespace is included: `keystoneuser.c5c3.io/shop/owner`.
+        """
         return plain(f"{self.kind.lower()}.{CONTROL_PLANE.group}/{self.place.removeprefix(f'{namespace}/')}")
 
 
@@ -134,7 +137,7 @@ class Listed(Model):
 
     @property
     def failed(self) -> bool:
-        """True if the exit code is 1. A list of everything that the user may see is a success."""
+        """True if the command must exit with 1: no request succeeded, or one failed for another cause than rights."""
         return not self.answered or not all(failure.forbidden for failure in self.unread)
 
 
@@ -225,7 +228,7 @@ async def listed(
 
 
 def first_of_each(orders: Sequence[Order], registered: Sequence[str]) -> dict[str, Order]:
-    """Returns the orders by uid. An order that two registrations reach is served under the older one.
+    """Returns the orders by uid. An order listed under two names of one cluster is kept under the older name.
 
     registered  the names of the target clusters, oldest first
     """
@@ -276,7 +279,10 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
 
 
 def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is_deleting: bool) -> tuple[str, str]:
-    """Returns those of the first condition that is not True, and otherwise those of `Ready`."""
+    """Returns the reason and the message that summarize an order.
+
+    They come from the first condition that is not True, or from `Ready` if all others are True.
+    """
     ready = find(conditions, READY)
     unmet = [condition for condition in conditions if condition.type != READY and condition.status != "True"]
     if unmet:
@@ -294,7 +300,10 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
 
 
 def _summaries(unmet: Sequence[Condition]) -> set[str]:
-    """Returns the messages that the worker writes on `Ready` if it has nothing to add to these conditions."""
+    """Returns the messages of `Ready` that would only repeat or list these unmet conditions.
+
+    Any other message of `Ready` has news of its own, such as a pause, and is worth showing.
+    """
     types = [condition.type for condition in unmet]
     status = {"conditions": [condition.model_dump() for condition in unmet]}
     causes = {cut(status_writer.first_cause(status, [type_], ())) for type_ in types}

@@ -37,7 +37,9 @@ _log = logging.getLogger(__name__)
 
 
 def cause(error: Exception) -> str:
-    """Returns a message for any error. A registration may lead to any server, so its responses can raise anything.
+    """Returns a message for any error, also an unexpected one.
+
+    A target cluster's registration can point to any server, so parsing its responses can raise any exception.
 
     The text of an unexpected error is left out, because it may quote a credential.
     """

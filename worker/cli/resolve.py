@@ -16,13 +16,13 @@ from worker.cli.arguments import MANAGEMENT, OrderName, Selection
 
 
 def one_order(default_kind: str, ctx: Context) -> None:
-    """Sets `order`."""
+    """Replaces the arguments, -n and --cluster in `ctx.params` with `order`, the one order that they name."""
     args = ctx.params.pop("args")
     ctx.params["order"] = _order(ctx, args, ctx.params.pop("namespace"), ctx.params.pop("cluster"), default_kind)
 
 
 def order_and_key(ctx: Context) -> None:
-    """Sets `order` and `key`, for `credentials`."""
+    """Sets `order` and `key` in `ctx.params`, for the command `credentials`. `key` is a key of the Secret, or ""."""
     args = ctx.params["args"]
     length = 1 if arguments.is_whole_order(args[0]) else 2
     if len(args) > length + 1:
@@ -33,7 +33,10 @@ def order_and_key(ctx: Context) -> None:
 
 
 def listed(ctx: Context, *, in_context: bool) -> None:
-    """Sets `selection`, for `list` and `get`. With `in_context`, the default namespace is the kubeconfig's."""
+    """Sets `selection` in `ctx.params` to the orders that `list` or `get` is to show.
+
+    Without -n or -A, it selects the namespace of the kubeconfig's context if `in_context` is True, and otherwise all.
+    """
     args, kind, files, recursive = map(ctx.params.pop, ("args", "kind", "filename", "recursive"))
     namespace = ctx.params["namespace"]
     cluster = None if ctx.params["cluster"] == "all" else ctx.params["cluster"]
@@ -64,7 +67,7 @@ def listed(ctx: Context, *, in_context: bool) -> None:
 
 
 def awaited(ctx: Context) -> None:
-    """Sets `named` to one order, a list of orders or a selection, for `wait`."""
+    """Sets `named` in `ctx.params` to what `wait` waits for: one order, a list of orders, or a `Selection`."""
     args, files, recursive, everything = map(ctx.params.pop, ("args", "filename", "recursive", "everything"))
     namespace, cluster, is_everywhere = map(ctx.params.get, ("namespace", "cluster", "all_namespaces"))
     selection = _selection(ctx, MANAGEMENT, in_context=True)
@@ -87,7 +90,7 @@ def awaited(ctx: Context) -> None:
 
 
 def tenant(ctx: Context) -> None:
-    """Sets `namespace` and `cluster`, for `revoke`."""
+    """Splits the argument `NAMESPACE[@CLUSTER]` of `revoke` into `namespace` and `cluster` in `ctx.params`."""
     typed = ctx.params.pop("tenant")
     namespace, _, cluster = typed.partition("@")
     cluster = arguments.agreed("cluster", cluster, ctx.params["cluster"])

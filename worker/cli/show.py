@@ -46,7 +46,10 @@ class Row(NamedTuple):
 
 
 def console(*, uncut: bool = False) -> Console:
-    """Returns stdout with the width of COLUMNS or the terminal. A pipe or a file has no width and no colours."""
+    """Returns a console for stdout, as wide as COLUMNS or else the terminal.
+
+    The width is unlimited with `uncut`, and for a pipe or a file without COLUMNS.
+    """
     columns = os.environ.get("COLUMNS", "")
     width: int | None = _UNLIMITED
     if columns.isdigit() and not uncut:

@@ -83,7 +83,10 @@ class MainGroup(OrderedGroup):
 
 
 def _command_first(args: list[str]) -> list[str]:
-    """Turns `-n shop list -o json` into `list -n shop -o json`. Empty if there are only such options."""
+    """Moves the command in front of the options: `-n shop list -o json` becomes `list -n shop -o json`.
+
+    The result is empty if the arguments have no command.
+    """
     flags = tuple(flag for option in (*COMMON, *PLACE, output()) for flag in option.opts)
     start = 0
     while start < len(args) and args[start].startswith(flags):

@@ -21,7 +21,9 @@ _TERM = "c5c3.io/term"
 
 @dataclass(frozen=True)
 class Installation:
-    """An installation's Temporal. Each field is an annotation of the Lease, such as `c5c3.io/temporal-address`.
+    """Describes which Temporal an installation of c5c3-orders uses.
+
+    Each field is stored as an annotation of the watcher's Lease, such as `c5c3.io/temporal-address`.
 
     temporal               RUN for the Temporal that `c5c3-orders run` starts, otherwise EXTERNAL
     temporal_namespace_id  tells the Temporal of a `run` from another at the same address
@@ -54,7 +56,10 @@ class Installation:
 
 
 async def read(cluster: Cluster, namespace: str) -> Installation | None:
-    """Returns the installation that holds the Lease or held it last, or None without a Lease. Raises ClusterError."""
+    """Returns the installation that holds the watcher's Lease, or held it last. Raises ClusterError.
+
+    Returns None if that Lease does not exist.
+    """
     lease = await cluster.get(LEASE, namespace, WATCHER_LEASE)
     return Installation.of(lease) if lease else None
 
@@ -64,5 +69,8 @@ def _key(field: str) -> str:
 
 
 def _term(lease: Object) -> str:
-    """Returns the number of the holder's term. It is `leaseTransitions`, which earlier releases count too."""
+    """Returns how often the Lease has changed its holder, which identifies the current holder's term.
+
+    An earlier release raises this number too but leaves our annotations alone, so the number shows if they are stale.
+    """
     return str((lease.get("spec") or {}).get("leaseTransitions") or 0)

@@ -59,7 +59,10 @@ def loaded(settings: type[S], parser: argparse.ArgumentParser) -> S:
 
 @contextmanager
 def importing() -> Iterator[None]:
-    """Suspends garbage collection, and exempts the imported objects from it, because they are permanent."""
+    """Suspends garbage collection during a block of imports, and then exempts all existing objects from it.
+
+    Imported objects are permanent, so scanning them would only cost time.
+    """
     gc.disable()
     try:
         yield

@@ -66,7 +66,10 @@ class Subject:
 
     @property
     def is_answered(self) -> bool:
-        """True if the status is from a reconciliation that began after the request. It may name a later request."""
+        """True if a worker has reported a reconciliation that began after this command's request.
+
+        Any new value in the status counts, because another user's request may have replaced ours meanwhile.
+        """
         return self.status.get(LAST_RESYNC) != self._handled_before
 
     @property
@@ -92,7 +95,10 @@ class Subject:
         return True
 
     async def request(self, more: Mapping[str, str]) -> bool:
-        """Asks for a reconciliation, and sets `more` annotations too. False after a conflict, as `annotate` is."""
+        """Annotates the order with a request for a reconciliation, and with the annotations in `more`.
+
+        Returns False, and writes nothing, if the order has changed since it was read.
+        """
         stamp = datetime.now(UTC).isoformat().replace("+00:00", "Z")
         handled = self.status.get(LAST_RESYNC)
         if not await self.annotate({**more, RESYNC_REQUESTED: stamp}):
@@ -101,7 +107,7 @@ class Subject:
         return True
 
     async def poll(self) -> None:
-        """Reads the order after a pause. A transient error leaves the last state."""
+        """Sleeps briefly and reads the order again. After a transient error, `raw` keeps its previous value."""
         await asyncio.sleep(_POLL_SECONDS)
         try:
             await self._read_again()
@@ -110,7 +116,10 @@ class Subject:
                 raise
 
     async def cannot_answer(self) -> bool:
-        """True if the order's CRD has no field for the answer, so that the API server drops it."""
+        """True if the order's CRD is too old to have the status field in which a worker confirms a request.
+
+        The API server then drops the confirmation, so waiting for it is useless.
+        """
         if LAST_RESYNC in self.status:
             return False
         resource = self.kind.resource

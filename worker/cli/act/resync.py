@@ -98,7 +98,7 @@ async def _answer(subject: Subject) -> None:
 
 
 def _is_released(subject: Subject) -> bool:
-    """True if the teardown has ended. It writes no status then, so no answer will come."""
+    """True if the order is gone, or is being deleted and has lost our finalizer. No worker will answer for it."""
     return subject.gone or (subject.order.deleting is not None and not subject.order.finalized)
 
 
@@ -114,7 +114,10 @@ async def _by_temporal(reach: Reach, ref: OrderRef, seconds: float | None) -> Re
 
 
 async def _once_answered(reach: Reach, ref: OrderRef, seconds: float) -> Described:
-    """Polls the run until Keystone has answered. The update returns early if its question has to wait."""
+    """Queries the order's run until its check of Keystone is complete, and returns the result. Raises NotDone.
+
+    The update `resync_now` can return before that, because an order asks Keystone at most once a minute.
+    """
     handle = (await reach.temporal()).get_workflow_handle(ref.workflow_id)
     try:
         async with waiting(f"the answer. {_ONCE_A_MINUTE}", seconds):
@@ -149,7 +152,10 @@ def _described(subject: Subject) -> Described:
 
 
 async def _with_detail(reach: Reach, from_status: Described) -> Described:
-    """Adds the run's current wait, if the user has named a Temporal and that answers."""
+    """Returns `from_status` with details that only the run has: what it waits for, and when it checks again.
+
+    Without a Temporal address from the user, or without a matching answer, it returns `from_status` unchanged.
+    """
     if not reach.names_temporal:
         return from_status
     with suppress(Exception):

@@ -40,7 +40,11 @@ _HALTED = frozenset(
 
 
 class _Result(Model):
-    """The fields that both results have. `revoked` is True after `--now`, and `remark` is about the old credential."""
+    """The fields that `RotationResult` and `RefreshResult` share.
+
+    revoked  the old credentials have ended, as `--now` demands
+    remark   a note for the user on how long the old credential keeps working
+    """
 
     order: str
     revoked: bool = False
@@ -98,12 +102,13 @@ class _Request:
         """True if the command has nothing more to wait for."""
         if self.now:
             return self.is_revoked and self.is_delivered
+        # The rotation cannot begin before an earlier grace period ends, so the command reports that at once.
         waits_for_grace = self.subject.is_answered and self.live.waits and not self.is_replaced
         return self.is_delivered or waits_for_grace
 
     @property
     def is_withdrawn(self) -> bool:
-        """True if a tool has removed the request before it had its effect."""
+        """True if the request's annotation was removed, as by a GitOps tool, before the credential was replaced."""
         is_missing = not self.annotation.items() <= self.subject.annotations.items()
         return is_missing and self.live.generation == self.old.generation
 
@@ -120,7 +125,10 @@ class _Request:
 
     @property
     def _types(self) -> list[str]:
-        """The conditions of the steps that lead to the delivery. A service's catalog is not among them."""
+        """The types of the conditions that a rotation passes through until the new credential is delivered.
+
+        The condition of a KeystoneService's catalog entry is not among them.
+        """
         types = []
         for step in self.subject.kind.steps:
             if step.after:
@@ -156,6 +164,7 @@ async def refresh(reach: Reach, *, ref: OrderRef, timeout: float, output: str) -
 
 async def _rotate(reach: Reach, ref: OrderRef, seconds: float, *, now: bool) -> RotationResult | RefreshResult:
     """Requests the next credential. Raises NotDone."""
+    # Whether Temporal's update `rotate` can stand in for the annotation. It has no equivalent of `--now`.
     has_update = reach.registry[ref.kind].rotation is not None and not now
     try:
         subject = await Subject.read(reach, ref)
@@ -200,7 +209,7 @@ async def _requested(subject: Subject, *, now: bool) -> _Request:
 
 
 def _why_not_requested(subject: Subject) -> str:
-    """Returns why a request would be useless. Empty if one can be written."""
+    """Returns why the order cannot be rotated now, such as a pause or a deletion. Empty if it can."""
     if subject.gone or subject.order.deleting:
         return "the order is being deleted, which ends its credentials. `c5c3-orders explain` shows how far that is"
     if subject.paused:
@@ -219,7 +228,11 @@ async def _follow(request: _Request) -> None:
 
 
 async def _failure(request: _Request, seconds: float) -> str:
-    """Returns why the command has failed. Empty after a success, or while a plain rotation is under way."""
+    """Returns why the command has failed, or "" if it has succeeded.
+
+    It also returns "" for a rotation without `--now` that a worker has accepted but not finished, except for a
+    database. The result then reports the credential as not delivered.
+    """
     subject = request.subject
     has_succeeded = request.is_revoked if request.now else request.is_delivered
     if has_succeeded:

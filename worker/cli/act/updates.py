@@ -21,13 +21,19 @@ Response = TypeVar("Response")
 
 
 async def can_replace(reach: Reach, error: Exception) -> bool:
-    """True if the user has no kubeconfig or may not write the order, but has named a Temporal that answers."""
+    """True if a request that failed with `error` can be sent through Temporal instead of as an annotation.
+
+    That is so if the user has no kubeconfig or may not write the order, and has named a Temporal that answers.
+    """
     lacks_access = isinstance(error, BadKubeconfig) or forbidden(error)
     return lacks_access and await _is_available(reach)
 
 
 async def is_needed(reach: Reach, subject: Subject) -> bool:
-    """True if the installation may be older than the annotations, and the user has named a Temporal that answers."""
+    """True if the request must go through Temporal, because the order's CRD is too old for requests by annotation.
+
+    It is False unless the user has named a Temporal that answers.
+    """
     return reach.names_temporal and await subject.cannot_answer() and await _is_available(reach)
 
 

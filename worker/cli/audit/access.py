@@ -40,7 +40,9 @@ def ordered_grants(children: Sequence[Owned]) -> set[Grant]:
 
 
 def users_of(some: Sequence[Owned], children: Sequence[Owned]) -> set[str]:
-    """Returns the ids of the users among `some`, and of the users of the application credentials among `some`.
+    """Returns the Keystone ids of the users that the children in `some` concern.
+
+    A User concerns itself, and an ApplicationCredential concerns the user who owns it.
 
     children  all children, in which the user of a credential is looked up
     """
@@ -100,6 +102,7 @@ def _ordered_roles(
                 text = f"{_actor(grant, state)} has {_role_and_place(grant, state)}"
                 yield not_revoked(owned, text, _command("remove", grant))
             continue
+        # A grant that K-ORC is still working on is no finding, because the order reports that wait itself.
         if grant in granted or not korc.up_to_date(owned.child):
             continue
         lost_user = grant.actor == "user" and grant.actor_id not in state.rows["user"]
@@ -139,7 +142,10 @@ def _ordered_credentials(
 
 
 def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Grant]) -> dict[Grant, Owned]:
-    """Returns the inherited grants that K-ORC takes for ordered ones. See `workflows.keystone.inherited_role`."""
+    """Returns the inherited grants that have the role, actor and project of an ordered one, each with that child.
+
+    K-ORC mistakes such a grant for the ordered one. See `workflows.keystone.inherited_role`.
+    """
     # Children in deletion count too, because such a grant blocks their deletion.
     children = [owned for owned in inventory.children if owned.order and owned.order.control_plane == plane.key]
     ids = _ids(children)
@@ -175,7 +181,7 @@ def _inherited(owned: Owned, grant: Grant, state: KeystoneState) -> AuditFinding
 def _unordered_role(
     grant: Grant, own: Mapping[str, Mapping[str, Owned]], state: KeystoneState
 ) -> Iterator[AuditFinding]:
-    """Reports a grant that no order has, if it is to an ordered user or on an ordered project."""
+    """Reports a grant that no order has asked for, but only if its user or its project belongs to an order."""
     owned = own["user"].get(grant.actor_id) or own["project"].get(grant.scope_id)
     if owned is None or state.is_gone(grant.scope, grant.scope_id):  # Keystone may keep the row of a deleted project
         return
@@ -186,7 +192,10 @@ def _unordered_role(
 def _unordered_logins(
     users: Mapping[str, Owned], children: Sequence[Owned], state: KeystoneState
 ) -> Iterator[AuditFinding]:
-    """Reports the groups, credentials and trusts of ordered users that no order has. A new password ends none."""
+    """Reports the group memberships, credentials and trusts that ordered users have, and that no order asked for.
+
+    They matter because each is access that a rotation of the user's password does not end.
+    """
     ordered = {child.child.status.id for child in children if child.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
     for id_, owned in users.items():
         named = f"user {adoption.name_of(owned.child)!r}"

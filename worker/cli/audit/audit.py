@@ -94,7 +94,10 @@ class _Audit:
     shared_types: Collection[str]
 
     async def run(self) -> tuple[Inventory, Results]:
-        """Returns the inventory that was read last, and the results with the findings that both passes have."""
+        """Compares once, and repeats the comparisons that had findings. Returns the latest inventory and the results.
+
+        The results keep only the findings that both passes have, because orders may change during an audit.
+        """
         inventory = await read_inventory(self.clusters, self.registry)
         first = await _run_all(self._comparisons(inventory, None))
         # A refused login has no finding, so it is never repeated.

@@ -101,7 +101,7 @@ def _imported_projects(children: Sequence[Owned]) -> Iterator[Owned]:
 
 
 def _lacks_everything(own: Resources, state: KeystoneState) -> bool:
-    """True if Keystone has none of the plane's resources, so that it may be another Keystone than before."""
+    """True if Keystone has none of the plane's resources. That suggests that the wrong Keystone was read."""
     return not any(id_ in state.rows[noun] for noun, by_id in own.items() for id_ in by_id)
 
 
@@ -192,7 +192,10 @@ def _endpoints(
 def _services_of_the_same_type(
     own: Resources, of_all_planes: Resources, state: KeystoneState, shared_types: Collection[str]
 ) -> Iterator[AuditFinding]:
-    """Reports other services of an ordered service's type. An order checks that only before it creates its own."""
+    """Reports each other service in the catalog that has the same type as an ordered service.
+
+    An order checks for this only before it creates its service, so it misses a service that is added later.
+    """
     types = ServiceTypes()
     in_catalog = {id_: row for id_, row in state.rows["service"].items() if row.get("enabled", True)}
     for id_, owned in own["service"].items():

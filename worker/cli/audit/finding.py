@@ -27,7 +27,7 @@ class AuditFinding(Model):
     """One difference between an order and Keystone or OpenBao.
 
     order        a workflow id, and empty if no order has the resource
-    confirmable  the order finds it too when it is resynced
+    confirmable  a resync of the order would detect the difference too, and report it in the status
     """
 
     problem: Problem

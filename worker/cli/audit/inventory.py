@@ -61,10 +61,12 @@ class Owned(NamedTuple):
 
 @dataclass(frozen=True)
 class Inventory:
-    """What the clusters have for all planes together, because several planes may share one Keystone.
+    """The planes, orders, children and lockouts of all clusters.
+
+    It covers all planes at once, because several planes may share one Keystone.
 
     refs      each order's reference by its uid, with the cluster name that its children carry
-    lockouts  those that are not undone completely, by the plane's namespace, cluster and namespace
+    lockouts  those that are not undone completely, by (plane's namespace, tenant's cluster, tenant's namespace)
     """
 
     planes: list[ControlPlane]
@@ -93,7 +95,10 @@ class Inventory:
         return self.lockouts.get((home, ref.cluster, ref.namespace), under_former_name)
 
     def is_serving(self, order: Order) -> bool:
-        """True if the order should work. A paused order may still read Ready during a lockout."""
+        """True if the order is Ready and its namespace's access is not revoked, so that its resources should work.
+
+        Ready alone is not enough, because a paused order can keep that status during a lockout.
+        """
         return order.ready and self.lockout_of(order) is None
 
 
@@ -121,7 +126,10 @@ async def read_inventory(clusters: Clusters, registry: Registry) -> Inventory:
 
 
 def labelled_as(ref: OrderRef) -> OrderRef:
-    """Returns the order as its children's labels name it. After a cluster's rename, they have its former name."""
+    """Returns `ref` with the cluster name that the order's children have in their labels.
+
+    After a cluster was renamed, that is its former name.
+    """
     if not ref.made_on:
         return ref
     return OrderRef(kind=ref.kind, cluster=ref.made_on, namespace=ref.namespace, name=ref.name)
@@ -154,7 +162,10 @@ class _Owners:
         return None
 
     def _proposed(self, child: Child, labelled: OrderRef | None) -> Iterator[Order | None]:
-        """Yields the orders that the child's labels, owner references and name point to, or None if not listed."""
+        """Yields the candidates for the child's order: by its labels, by its owner references, and by its name.
+
+        A candidate is None if no listed order matches.
+        """
         meta = child.metadata
         if labelled is not None:
             yield self._by_labels.get(labelled)
@@ -163,7 +174,11 @@ class _Owners:
         yield self._by_name.get((child.kind, meta.namespace, meta.name))
 
     def _is_in_place(self, child: Child, order: Order) -> bool:
-        """True if the child is in the plane's namespace, or is a named child in the order's own namespace."""
+        """True if the order can have this child where it is.
+
+        Any child can be in the plane's namespace. In the order's own namespace, it must have a name that the order's
+        kind declares.
+        """
         meta = child.metadata
         if meta.namespace == order.control_plane.partition("/")[0]:
             return True
@@ -213,7 +228,10 @@ async def _references(
     planes: Sequence[ControlPlane],
     labelled: Sequence[OrderRef],
 ) -> tuple[dict[str, OrderRef], list[Unread]]:
-    """Returns `Inventory.refs`, and an error for each order whose former cluster name cannot be determined."""
+    """Returns each order's reference by its uid, including the former name of its cluster if that was renamed.
+
+    An order whose former cluster name cannot be determined is left out, and has an error in the second result.
+    """
     refs = {order.uid: order.ref for order in listed}
     names = defaultdict[tuple[str, str], set[str]](set)
     for ref in labelled:
@@ -234,7 +252,7 @@ async def _references(
             del refs[order.uid]
 
     def may_be_renamed(ref: OrderRef) -> bool:
-        """False if all of the order's children have its cluster's current name, which saves a request."""
+        """True for an order on a target cluster, unless its children all carry that cluster's current name."""
         return bool(ref.cluster) and names[ref.kind, ref.key] != {ref.cluster}
 
     await in_batches(resolve(order) for order in listed if may_be_renamed(order.ref))

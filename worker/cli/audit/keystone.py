@@ -49,10 +49,10 @@ class Grant(NamedTuple):
 
 @dataclass(frozen=True)
 class ToRead:
-    """What the orders have in Keystone.
+    """What to read from Keystone: the resources, grants and users that belong to orders.
 
-    ids     of their resources, by noun
-    grants  their role assignments
+    ids     the ids of the orders' resources, by noun, such as "project"
+    grants  the role assignments that orders have asked for
     users   the ids of the users whose groups and credentials are read
     """
 
@@ -190,7 +190,11 @@ def _is_in_database(id_: str) -> bool:
 def _names(
     lists: Lists, grants: Collection[Grant], wanted: ToRead, rows: Mapping[str, Mapping[str, Row]]
 ) -> dict[tuple[str, str], str | None]:
-    """Reads the names in those grants of ordered users and projects that are missing or not ordered."""
+    """Returns the names of the roles, actors and scopes that findings about grants will mention, by noun and id.
+
+    Those grants concern an ordered user or project, and are either missing in Keystone or not ordered. A name is None
+    if its resource does not exist.
+    """
     unknown = defaultdict[str, set[str]](set)
     for grant in set(grants).symmetric_difference(wanted.grants):
         if grant.actor_id not in wanted.ids["user"] and grant.scope_id not in wanted.ids["project"]:
@@ -206,7 +210,10 @@ def _names(
 
 
 def _groups(lists: Lists, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
-    """Returns each user's groups. It asks the groups or the users, whichever needs fewer requests."""
+    """Returns each user's groups, by the user's id.
+
+    It lists the members of each group or the groups of each user, whichever needs fewer requests.
+    """
     try:
         groups = {row["id"]: row for row in lists.all("/groups")}
         # With domain-specific drivers, the list lacks the groups of other domains. Those with a role are known anyway.

@@ -70,7 +70,10 @@ class Lists:
         return list(page[key])
 
     def below(self, noun: str, id_: str, collection: str) -> list[Row]:
-        """Returns a list that belongs to one user or group, such as its members. Empty if that was just deleted."""
+        """Returns a list that belongs to one user or group, such as `/groups/ID/users`.
+
+        The result is empty if the user or group has just been deleted.
+        """
         try:
             return self.all(f"/{noun}s/{quote(id_, safe='')}/{collection}")
         except Failed as error:
@@ -110,7 +113,7 @@ class Lists:
 
 
 def for_each(ids: Collection[str], read: Callable[[str], T]) -> dict[str, T]:
-    """Reads something for each id, a few at a time. The first error ends it."""
+    """Calls `read` for each id, a few at a time, and returns the results by id. Raises the first error."""
     with ThreadPoolExecutor(_AT_ONCE) as pool:
         return dict(zip(ids, pool.map(read, ids), strict=True))
 

@@ -32,7 +32,7 @@ _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
 
 
 class KeyValueMount(NamedTuple):
-    """A key-value engine. Without a `path`, External Secrets takes the first part of each key for it."""
+    """A key-value engine in OpenBao. If `path` is empty, the first segment of each key is the engine's path."""
 
     path: str
     versioned: bool

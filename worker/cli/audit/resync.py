@@ -17,7 +17,9 @@ from workflows.keystone.findings import is_reported
 
 
 def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collection[str]) -> list[Order]:
-    """Returns the orders to resync: those that would confirm a finding, and those that still report an earlier one.
+    """Returns the orders whose status a resync would bring up to date.
+
+    Those are the orders with a finding that they can detect themselves, and those that still report an earlier one.
 
     A plane is never among them, because its resync would retry a refused login.
 

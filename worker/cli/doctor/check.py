@@ -70,7 +70,7 @@ async def in_batches(requests: Iterable[Awaitable[T]]) -> list[T]:
 
 
 async def guarded(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:
-    """Returns the checks' results, or one result for their error, so that the other checks continue."""
+    """Awaits `checking` and returns its results. An exception becomes one result, so that other checks continue."""
     try:
         return await checking
     except Exception as error:

@@ -50,7 +50,7 @@ async def run(reach: Reach, *, service_account: str, stuck_after: float, output:
 
 
 async def _diagnose(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
-    """Runs all checks except those that need an unreachable cluster or Temporal.
+    """Runs all checks. If the management cluster or Temporal cannot be reached, the checks that need it are left out.
 
     account  the product's ServiceAccount, empty for the default
     """
@@ -79,7 +79,10 @@ async def _standalone(reach: Reach) -> Installation | None:
 
 
 async def _temporal(reach: Reach, standalone: Installation | None) -> tuple[Client | None, list[Check]]:
-    """Returns Temporal's client, or None if it cannot be reached, and the checks that need no orders."""
+    """Connects to Temporal and checks it. Returns the client, or None after a failure, and the results.
+
+    The comparison of runs with orders is left to the caller.
+    """
     try:
         if standalone is None:
             client = await reach.temporal()
@@ -109,7 +112,10 @@ async def _rights(
 async def _clusters(
     reach: Reach, account: str, stuck_after: float, standalone: Installation | None
 ) -> tuple[Listed | None, list[Check]]:
-    """Returns the orders, or None if the management cluster cannot be reached, and the checks of all clusters."""
+    """Checks all clusters. Returns the listed orders and the results.
+
+    The orders are None if the management cluster cannot be reached.
+    """
     try:
         clusters = await reach.clusters()
         caller = await rights.caller(clusters.management)

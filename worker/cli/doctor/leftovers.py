@@ -177,7 +177,10 @@ async def _why_gone(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
 
 
 async def _renamed(clusters: Clusters, ref: OrderRef) -> bool:
-    """True if the order's cluster may have been renamed: a claim with its labels is held under another workflow id."""
+    """True if the order may still exist, under a new name of its cluster.
+
+    The sign for that is a claim that has the labels of `ref`, but another workflow id as its holder.
+    """
     try:
         claims = await clusters.management.list(LEASE, labels=ownership_labels(ref))
     except ClusterError:

@@ -59,7 +59,11 @@ async def checks(
 async def served(
     area: str, cluster: Cluster, kinds: tuple[Kind, ...], namespace: str, orders: Sequence[Order] = ()
 ) -> list[Check]:
-    """Checks that the cluster has these kinds' CRDs at the needed versions. `orders` may need an optional one."""
+    """Checks that the cluster has the CRDs of these kinds, at the needed versions.
+
+    A missing optional CRD is a failure only if one of the `orders` needs it. The results also include the warnings of
+    `ready_orders` about catalog entries and connected users.
+    """
     answers = await in_batches(_is_served(cluster, kind, namespace) for kind in kinds)
     unserved = [kind for kind, answer in zip(kinds, answers, strict=True) if answer is False]
     checks = [
@@ -77,7 +81,7 @@ async def served(
 
 
 async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
-    """True if the cluster has the kind's CRD. None if the user may neither list nor get it, so that is unknown."""
+    """Returns whether the cluster has the kind's CRD, or None if the user lacks the rights to find that out."""
     try:
         try:
             await cluster.list(kind, namespace, name=_UNUSED_NAME, metadata_only=True)

@@ -19,7 +19,9 @@ _WITHOUT_LOGIN = dict.fromkeys(TEMPORAL_LOGIN) | {"temporal_tls": False}
 
 
 async def find(reach: Reach, run: Installation) -> tuple[Client, CommandLineSettings] | None:
-    """Connects at the address in the watcher's Lease, or else at the user's, which may be a forwarded port.
+    """Returns a client and the settings for the Temporal of `c5c3-orders run`, or None if it cannot be reached.
+
+    It tries the address in the watcher's Lease, and then the user's address, which may be a forwarded port.
 
     Another Temporal may answer at either, so the id of the namespace is compared.
     """
@@ -38,7 +40,10 @@ async def find(reach: Reach, run: Installation) -> tuple[Client, CommandLineSett
 
 
 def out_of_reach(run: Installation, namespace: str) -> Check:
-    """Returns the skipped check. It is no failure, because the watcher's Lease shows whether `run` is working."""
+    """Returns the result "skipped" for a Temporal of `c5c3-orders run` that the doctor cannot reach.
+
+    That is no failure, because the watcher's Lease shows whether `run` is working.
+    """
     command = "run the doctor on the same machine"
     if not run.login:
         command = f"kubectl -n {namespace} exec deployment/c5c3-orders -- c5c3-orders doctor"

@@ -136,7 +136,10 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
 
 
 async def _restriction(clusters: Clusters, plane: ControlPlane) -> list[Check]:
-    """Warns about a restricted application credential. A password is never sent, because it can be locked out."""
+    """Warns if the plane's admin login is a restricted application credential. It logs in to find that out.
+
+    A plane with a password is skipped, because a failed login could lock the admin out.
+    """
     record = await stored.record_of(clusters.management, plane) if plane.admin_credential_ready else None
     if record is None or record.has_password:
         return []

@@ -100,7 +100,8 @@ async def caller(cluster: Cluster) -> str:
 async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, caller_name: str) -> list[Check]:
     """Checks that the product's ServiceAccount has its rights on the management cluster.
 
-    account  its name. If empty, the caller's own if that is a ServiceAccount of the product's namespace, else ACCOUNT
+    account  the ServiceAccount's name. If it is empty, a caller that is a ServiceAccount of the product's namespace
+             checks itself, and any other caller checks `ACCOUNT`
     """
     namespace = settings.operator_namespace
     prefix = f"system:serviceaccount:{namespace}:"

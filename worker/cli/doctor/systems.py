@@ -19,7 +19,11 @@ STORE_DISABLES = (
 
 
 def needs_store(order: Order) -> bool:
-    """True if the order needs a secret store. A user needs one only with backups, which its reason shows."""
+    """True if the order needs a secret store.
+
+    Databases and KeystoneServices with an account always do. Other orders need a store only if backups are on, which
+    the doctor infers from the reason `SecretStoreNotReady`.
+    """
     return _is_database(order) or bool(order.spec.get("account")) or "SecretStoreNotReady" in order.reasons
 
 
@@ -36,7 +40,7 @@ class OptionalSystem(NamedTuple):
     """An operator that only some orders need.
 
     resources  its kinds
-    disables   the orders for which `needed_by` is True, in words
+    disables   a text for the report that names the kinds of order that do not work without it
     """
 
     name: str
@@ -100,7 +104,7 @@ def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
 
 
 def absence(area: str, fact: str, disables: str, needing: Sequence[Order], remedy: str) -> Check:
-    """Returns a failure if any order is `needing` what is absent, and otherwise a warning."""
+    """Returns the result for a missing system: a failure if some orders are `needing` it, and otherwise a warning."""
     text = f"{fact}, which disables {disables}"
     if not needing:
         return warn(area, f"{text}; no order needs it")

@@ -168,7 +168,7 @@ async def _is_open(client: Client, workflow_id: str) -> bool:
 
 
 def _ours(workflow_id: str, unread: set[str]) -> bool:
-    """True if the id is an order's, and that order's cluster is not among those that could not be read."""
+    """True if the workflow id belongs to an order on a cluster that was read. `unread` names the other clusters."""
     try:
         ref = OrderRef.parse(workflow_id)
     except ValueError:

@@ -28,8 +28,8 @@ WORKLOADS = (Kind("apps", "v1", "deployments", "Deployment"), Kind("apps", "v1",
 class SupportedSystem:
     """A system and its supported versions.
 
-    newest  a minor version, with all its patch releases
-    images  the last part of its images' names, which a mirror keeps
+    newest  the newest supported minor version; all its patch releases count
+    images  the names of its images without registry and path, so that they match in a mirror too
     """
 
     name: str
@@ -121,7 +121,10 @@ def unknown(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
 
 
 def _running(workload: Object) -> Iterator[tuple[SupportedSystem, str]]:
-    """Yields the system and version of a workload's first container. MariaDB's sidecar has the operator's image."""
+    """Yields the supported system that a workload runs, if any, with its version.
+
+    Only the first container counts, because a MariaDB server has a sidecar with the image of mariadb-operator.
+    """
     if workload["spec"].get("replicas") == 0:
         return
     image = workload["spec"]["template"]["spec"]["containers"][0].get("image", "")

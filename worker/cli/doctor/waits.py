@@ -20,7 +20,10 @@ AREA = "orders"
 
 
 def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
-    """Returns one warning for each cause, because an outage concerns many orders."""
+    """Warns about orders that are frozen, that wait for Keystone, or that wait for a requested rotation.
+
+    There is one warning for each of these causes and not for each order, because an outage concerns many orders.
+    """
     served = [order for order in orders if order.kind in registry.resources]
     unanswered = [order for order in served if _waits_for_keystone(order, registry[order.kind])]
     unrotated = [order for order in served if _waits_for_rotation(order, registry[order.kind])]

@@ -63,7 +63,7 @@ class Place:
 
 
 def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
-    """Returns the kinds of the children that these kinds of order have in these places."""
+    """Returns the Kubernetes kinds of the children that orders of these `kinds` have in these `places`."""
     declared = (children for kind in kinds for children in kind.children)
     return tuple(dict.fromkeys(children.resource for children in declared if children.beside in places))
 

@@ -24,9 +24,10 @@ class Gaps:
 
     @contextmanager
     def reading(self, part: str, *, own_login: bool = True) -> Iterator[None]:
-        """Records an error of the block instead of raising it.
+        """Records an error of the block under the name `part`, instead of raising it.
 
-        own_login  False if the block logs in with a target cluster's registration. Its 403 is a failure
+        own_login  the block uses the user's own login, so a 403 or a missing CRD only hides the part. With the
+                   login of a target cluster's registration, they are failures
         """
         try:
             yield

@@ -120,7 +120,7 @@ def _quotes_another(condition: ExplainedCondition, conditions: Sequence[Explaine
 
 
 def _print_remedy(out: Console, explained: Explained) -> None:
-    """Prints the remedy for the order's main reason, unless the condition's message has the exact one."""
+    """Prints the general remedy for the order's main reason, unless the condition's message has a specific remedy."""
     if explained.order is None or explained.order.reason in (NOT_ALL_READY, DELETING):
         return  # the remedy for these two is to read the conditions, which stand above
     for condition in explained.conditions:

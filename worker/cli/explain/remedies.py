@@ -61,7 +61,7 @@ class Remedy:
 
 @dataclass(frozen=True)
 class ReasonTable:
-    """The reasons of some conditions. Without `conditions`, they are for any."""
+    """The remedies for the reasons of the named `conditions`. If that list is empty, they apply to every condition."""
 
     reasons: dict[str, Remedy]
     conditions: list[str]
@@ -70,7 +70,7 @@ class ReasonTable:
 
 @dataclass(frozen=True)
 class Chapter:
-    """The reasons of some kinds of order. Without `kinds`, they are for any."""
+    """The tables of reasons for the named `kinds` of order. If that list is empty, they apply to every kind."""
 
     title: str
     tables: list[ReasonTable]

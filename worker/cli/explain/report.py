@@ -196,7 +196,10 @@ async def _read_plane(management: Cluster, namespace: str, name: str, gaps: Gaps
 
 
 async def _run(reach: Reach, ref: OrderRef, order: Order | None, gaps: Gaps) -> tuple[ExplainedRun | None, bool]:
-    """Returns the order's newest run, and whether the installation's Temporal has confirmed that no run is open."""
+    """Returns the order's newest run or None, and whether it is certain that the order has no open run.
+
+    It is not certain if Temporal does not answer, or may belong to another installation.
+    """
     is_named = reach.names_temporal
     address = reach.settings.temporal_address
     try:

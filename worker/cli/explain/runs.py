@@ -84,7 +84,7 @@ class ExplainedRun(Model):
 
     @property
     def order_uids(self) -> set[str]:
-        """Returns the uids of the orders that these reconciliations have read. A re-created order has another."""
+        """Returns the uids that the order had in these reconciliations. It gets a new uid when it is created again."""
         return {step.read_uid for reconciliation in self.passes for step in reconciliation.steps if step.read_uid}
 
 
@@ -149,6 +149,7 @@ async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> 
             continue
         name = event.activity_task_scheduled_event_attributes.activity_type.name
         step = await _step(client, event, ends.get(event.event_id), attempts.get(event.event_id, 1))
+        # The history does not mark reconciliations, so each is recognized by the activity that begins it.
         if name in _FIRST_STEPS or not passes:
             steps = []
             passes.append(Reconciliation(at=step.at, causes=tuple(dict.fromkeys(causes))))

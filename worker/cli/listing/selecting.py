@@ -68,7 +68,10 @@ def report_unread(listed: Listed) -> None:
 
 
 def _is_expected(reach: Reach, unread: Unread) -> bool:
-    """True if a tenant cannot list this kind. That is not reported unless the kind was named."""
+    """True if this failure is normal for a tenant, so that it is reported only if the user asked for that kind.
+
+    A tenant may not list ControlPlanes, and a target cluster lacks the CRDs of some kinds.
+    """
     if unread.forbidden:
         return unread.what == CONTROL_PLANE.plural
     # The kubeconfig may be a target cluster's, which has only some of the kinds.

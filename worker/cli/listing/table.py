@@ -25,7 +25,10 @@ _SHORT_KINDS = {kind: short for short, kind in SHORT_NAMES.items()}
 
 
 class _Layout(NamedTuple):
-    """The columns that are left out. REASON and MESSAGE then stand below the row."""
+    """One way to fit the table into the terminal: `without` some columns, and perhaps with short names of kinds.
+
+    If REASON or MESSAGE is left out, its text is printed below the row.
+    """
 
     without: tuple[str, ...] = ()
     short_kinds: bool = False
@@ -58,7 +61,7 @@ class Table:
         self._widths = self._column_widths(rows, self._layout)
 
     def has_room_for(self, row: Row) -> bool:
-        """False if a later row, as `list --watch` gets it, needs a narrower layout than the first rows did."""
+        """True if a row that arrives later, as in `list --watch`, fits the layout chosen for the first rows."""
         if self._layout == _LAYOUTS[-1]:
             return True  # there is none
         widths = self._column_widths([row], self._layout)
@@ -71,7 +74,7 @@ class Table:
         return line
 
     def render(self, row: Row) -> list[Text]:
-        """Returns the row's lines. A longer cell than the first rows had widens its column from here on."""
+        """Returns the row's lines. A cell that is too long for its column widens the column for all following rows."""
         for title, width in self._column_widths([row], self._layout).items():
             self._widths[title] = max(self._widths[title], width)
         cells = [show.styled(_cell(row, title, self._layout)) for title in self._widths]

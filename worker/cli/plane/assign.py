@@ -184,7 +184,10 @@ async def _patch(target: _Target, plane: Object, spec: Object) -> Object:
 
 
 async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequence[Assignment]) -> None:
-    """Raises NotDone for a privileged or unknown role. Keystone is asked only about roles that the plane lacks."""
+    """Raises NotDone if the entries add a privileged role, or a role that Keystone does not have.
+
+    Keystone is asked only about roles that none of the plane's assignments allows yet.
+    """
     for entry in entries:
         current = plane.assignment(entry.namespace, entry.cluster)
         roles.refuse_privileged(role for role in entry.roles if current is None or role not in current.allowed_roles)

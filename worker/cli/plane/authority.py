@@ -76,7 +76,7 @@ def needed(path: str, auth_url: str, catalog_url: str) -> Authority:
 
 
 def is_public(pem: str) -> bool:
-    """True if requests trusts all of these certificates without any setting."""
+    """True if all of these certificates are in the default CA bundle of the library `requests`."""
     public = _certificates(DEFAULT_CA_BUNDLE_PATH)
     return all(block.decode() in public for block in _PEM.findall(pem.encode()))
 
@@ -93,7 +93,10 @@ def _certificates(path: str) -> str:
 
 
 def _from_bundle(url: str, path: str) -> list[str]:
-    """Returns the root of the server's chain, and the intermediates that it does not send. Empty after a failure."""
+    """Connects to `url`, and returns the certificates of the bundle at `path` that were needed to verify it.
+
+    Those are the root, and any intermediates that the server does not send. The result is empty after a failure.
+    """
     adapter = _Recording()
     with requests.Session() as session:
         session.mount("https://", adapter)
@@ -106,7 +109,10 @@ def _from_bundle(url: str, path: str) -> list[str]:
 
 
 class _Recording(HTTPAdapter):
-    """Records the certificate chains of the last TLS handshake. Unlike a bare socket, requests uses the proxy."""
+    """An adapter for `requests` that records the certificate chains of the last TLS handshake.
+
+    `requests` is used instead of a bare socket, because it connects through the user's proxy.
+    """
 
     def __init__(self) -> None:
         super().__init__()

@@ -175,7 +175,10 @@ def _listed(clouds: list[str]) -> str:
 
 
 def _auth(config: Mapping[str, Any]) -> dict[str, str]:
-    """Returns the login's fields. The loader puts OS_* variables beside `auth`, and they take precedence."""
+    """Returns the fields of a cloud's login, such as `username`. Raises NotDone if a plane cannot use them.
+
+    openstacksdk puts the values of OS_* variables at the top level of `config`. They override those under `auth`.
+    """
     given = {**(config.get("auth") or {}), **{key: config[key] for key in _AUTH if config.get(key)}}
     if given.get("system_scope") or config.get("system_scope"):
         raise NotDone("the login has a system scope, but a plane needs one on a project, such as admin")

@@ -77,7 +77,10 @@ class Consents:
         return spec
 
     def assign(self, assignments: Iterable[Assignment], catalog_entries: bool | None = None) -> None:
-        """Adds or changes the entries. Roles, groups and `catalog_entries` replace an entry's own, if given."""
+        """Adds an entry for each assignment, or changes the existing entry.
+
+        Roles, groups and `catalog_entries` that are given replace those of the entry. Those that are not given stay.
+        """
         for assignment in _merged(assignments):
             before = self._first(assignment)
             entry = dict(before or _new_entry(assignment))
@@ -145,7 +148,10 @@ class Consents:
         return [group for group in groups if unwanted.isdisjoint(self._with_domain([group]))]
 
     def _replace(self, assignment: Assignment, before: Entry, entry: Entry) -> None:
-        """Puts `entry` in the place of `before`. The namespace's later entries have no effect, and are removed."""
+        """Puts `entry` in the place of `before`, and records the change.
+
+        Further entries for the same namespace and cluster are removed, because a plane uses only the first.
+        """
         count = len(self.entries)
         position = self.entries.index(before)
         later = [other for other in self.entries[position + 1 :] if not _matches(other, assignment)]
@@ -163,7 +169,10 @@ class Consents:
             self._record(assignment, Effect.NONE, f"unchanged, with {_rights(entry)}")
 
     def _elsewhere(self, assignment: Assignment) -> str:
-        """Names the namespace's entries on other clusters, because a forgotten `@CLUSTER` leaves them."""
+        """Returns a remark such as "; still assigned: shop@edge" if the namespace has entries on other clusters.
+
+        It alerts a user who has forgotten `@CLUSTER`.
+        """
         namespace = assignment.namespace
         places = [place(namespace, _cluster(entry)) for entry in self.entries if entry["namespace"] == namespace]
         return f"; still assigned: {', '.join(dict.fromkeys(places))}" if places else ""

@@ -176,7 +176,10 @@ def _consents(
 
 
 def _places(consents: Consents) -> set[str]:
-    """Returns a name for each consent that applying another plane could withdraw, such as `shop@edge (groups)`."""
+    """Returns a label for each consent, such as `shop`, `shop@edge (groups)` or `shop (services)`.
+
+    Comparing the labels of two planes shows which consents one of them lacks.
+    """
     places = {f"{namespace} (services)" for namespace in consents.services}
     for entry in consents.entries:
         cluster = (entry.get("targetClusterRef") or {}).get("name")
@@ -222,7 +225,7 @@ def _objects(name: str, namespace: str, cloud: AdminCloud, admin: Admin, ca: str
 
 
 class _KubectlDumper(yaml.SafeDumper):
-    """Also quotes the texts that only kubectl's parser takes for a number or a boolean, such as `1e3` and `y`."""
+    """A YAML dumper that also quotes strings such as `1e3` and `y`, which kubectl would read as number or boolean."""
 
     def represent_str(self, data: str) -> yaml.ScalarNode:
         plain = data[:1].isalpha() and data.lower() not in ("y", "n")

@@ -59,7 +59,7 @@ def _parsed(path: str, content: bytes) -> Any:
 
 
 class _AsWritten(yaml.SafeLoader):
-    """Keeps keys, names, ids and secrets as they are written."""
+    """A YAML loader that reads keys, names, ids and secrets as strings, even if they look like `0123` or `yes`."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
         self.flatten_mapping(node)

@@ -75,7 +75,9 @@ def admin_of(cloud: AdminCloud, token: AccessInfoV3) -> Admin:
 
 
 def seems_to_be_in_ldap(session: Session, cloud: AdminCloud, admin: Admin) -> bool:
-    """True if a user of the project's domain has an id of another form than Keystone's database gives.
+    """True if the domain of the admin's project seems to keep its users in LDAP.
+
+    This is a guess from the id of one user there, because ids from Keystone's own database have 32 hex digits.
 
     Keystone's API does not show a domain's driver if a file configures it.
     """

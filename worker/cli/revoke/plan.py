@@ -46,7 +46,9 @@ class Plan:
 async def plans(
     management: Cluster, registry: Registry, namespace: str, cluster: str, plane: str, *, undo: bool
 ) -> list[Plan]:
-    """Returns a plan for each namespace of planes from which the tenant has access. Raises NotDone if there is none.
+    """Returns what `revoke` will do: one `Plan` for each namespace whose ControlPlanes give the tenant access.
+
+    The tenant is `namespace` on `cluster`. Raises NotDone if no plane gives it access, or has done so.
 
     plane  the option --plane: NAMESPACE/NAME, NAME, or empty for all
     """

@@ -36,7 +36,7 @@ class LockoutOutcome(Model):
     """How far the request has got in one namespace that has ControlPlanes.
 
     answered  a worker has reported on the request
-    omitted   the number of further entries
+    omitted   the number of accesses that the worker's report had no room for
     trouble   why the worker's last pass failed
     """
 
@@ -64,6 +64,7 @@ async def run(
     management = (await reach.clusters()).management
     planned = await plans(management, reach.registry, namespace, cluster, plane or "", undo=undo)
     others = elsewhere(planned)
+    # Only a recorded lockout can be undone.
     if undo:
         planned = [plan for plan in planned if plan.recorded]
     if planned:

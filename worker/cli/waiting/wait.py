@@ -39,7 +39,11 @@ class WaitedAll(Model):
 
 @dataclass
 class _Awaited:
-    """One order. `obstacle` is empty once it has reached its goal, and `uid` until it has been read."""
+    """One order that the command waits for.
+
+    uid       empty until the order has been read
+    obstacle  why the order has not reached its goal; empty once it has
+    """
 
     ref: OrderRef
     kind: Kind
@@ -96,7 +100,7 @@ async def _prepared(reach: Reach, ref: OrderRef, goal: Goal) -> _Awaited:
 
 
 def _condition_type(reach: Reach, kind: str, typed: str) -> str:
-    """Returns the condition in its own spelling. Raises NotDone if the kind lacks it."""
+    """Returns a condition's type in its proper case, such as `Ready` for `ready`. Raises NotDone if it is unknown."""
     if typed.lower() == READY.lower():
         return READY  # the usual case does not wait for the import of the registry
     types = {type_.lower(): type_ for type_ in (READY, *reach.registry[kind].condition_types)}
@@ -106,7 +110,11 @@ def _condition_type(reach: Reach, kind: str, typed: str) -> str:
 
 
 async def _poll(reach: Reach, awaited: Sequence[_Awaited], deadline: float) -> None:
-    """Prints each new obstacle on stderr. The first and the last poll read every unfinished order."""
+    """Reads the orders repeatedly until all have reached their goal, or until the deadline.
+
+    It prints each new obstacle on stderr. The first and the last round read every unfinished order, and the rounds
+    between them stop after `_POLLED` unfinished ones.
+    """
     is_first = True
     while True:
         is_last = time.monotonic() >= deadline

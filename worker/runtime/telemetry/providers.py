@@ -70,7 +70,7 @@ class Telemetry:
 def start(settings: ConnectionSettings, service: str, programs: Sequence[str] = ()) -> Telemetry:
     """Sets up logging and the process-wide meter and tracer providers. Once per process.
 
-    programs  the programs in this process, if the service is not named after its only one
+    programs  the values of the label `program` of `c5c3_build_info`; by default, `service` without `c5c3-`
     """
     log_as_json(settings.log_level)
     registry = CollectorRegistry()
@@ -102,7 +102,7 @@ def temporal_runtime(metrics: PrometheusConfig) -> Runtime:
 def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProvider:
     """Returns a tracer provider that exports spans only if a collector is set. Spans always have ids, for the logs.
 
-    The parent's sampling decision is ignored, because the other program may have no collector.
+    The parent span's sampling decision is ignored, because the watcher may have no collector while the worker has one.
     """
     sampler = ALWAYS_ON if otlp_endpoint else ALWAYS_OFF
     provider = TracerProvider(sampler, resource, shutdown_on_exit=False)

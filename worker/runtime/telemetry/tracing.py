@@ -86,7 +86,10 @@ def _with_current(headers: Mapping[str, Payload]) -> Mapping[str, Payload]:
 
 
 def _context(headers: Mapping[str, Payload]) -> Context:
-    """Returns the trace context of the signal. It is empty, and so gives a root span, without a valid header."""
+    """Returns the trace context in an activity's headers, which is that of the signal that caused the activity.
+
+    If the header is missing or invalid, the context is empty, and the activity's span becomes a root span.
+    """
     payload = headers.get(HEADER)
     try:
         value = PayloadConverter.default.from_payload(payload, str) if payload else None
@@ -96,7 +99,10 @@ def _context(headers: Mapping[str, Payload]) -> Context:
 
 
 def _parent_and_links(info: activity.Info, trigger: Context) -> tuple[Context, list[Link]]:
-    """Returns the span's parent and links. A late attempt, such as a poll, is a root span linked to the signal."""
+    """Returns the parent and the links for an activity's span. `trigger` is the context of the causing signal.
+
+    The signal is the parent. An attempt that starts much later, such as a poll, has no parent and only links to it.
+    """
     if datetime.now(UTC) - info.scheduled_time < _SAME_RECONCILIATION:
         return trigger, []
     span = trace.get_current_span(trigger).get_span_context()

@@ -64,8 +64,8 @@ class WorkflowTracing(WorkflowInboundInterceptor):
     def step_header(self) -> Payload:
         """Returns the trace header for a step that starts now.
 
-        If the last trigger is old or had no header, this starts a trace without a root span. Its replay-safe id only
-        groups the steps.
+        That is the header of the last start, signal or update. If that is old or missing, a new trace id is made up,
+        which is the same in a replay. Such a trace has no root span, and only groups the steps.
         """
         now = workflow.now()
         if self.trigger is None or self._received_at is None or now - self._received_at > _SAME_RECONCILIATION:
