@@ -78,6 +78,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     forget: tuple[Write, ...] = ()
     if before is not None:
         forget = (patch(reference_to(child), {"metadata": {"annotations": {BEFORE: None, _READ_FOR: None}}}),)
+    # The undo enables only what the lockout found enabled, so that it never overrides an administrator.
     if before is not Before.ENABLED:
         if adoption.declares_disabled(child):
             return impossible(what, "It stays disabled, because the lockout did not find it enabled.", forget)
@@ -88,6 +89,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     progress = _wait_for_report(what, child, children, seen, enabled=True)
     if progress.linger:
         return progress
+    # The record is removed last, because an interrupted undo needs it to continue.
     return Progress(progress.accesses, forget)
 
 
@@ -102,12 +104,15 @@ def recorded(child: Child) -> Before | None:
 
 
 def is_in_doubt(child: Child) -> bool:
-    """True while K-ORC reports the resource as gone, and Keystone has not confirmed that."""
+    """True if K-ORC has stopped on the child after a 404, and the lockout has not proved that the resource is gone.
+
+    A gateway may have sent the 404, so the resource may still exist.
+    """
     return korc.vanished(child) and recorded(child) is not Before.GONE
 
 
 def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Progress:
-    """Returns `progress`, with the deletion of the lockout's imports added once nothing is pending."""
+    """Adds to `progress` the deletion of the imports that this module has created, once no access is pending."""
     if progress.linger:
         return progress
     suffixes = (_HELPER + answers.PROBE, _HELPER + answers.ANSWER)
@@ -149,7 +154,10 @@ def _state_to_record(child: Child, reported: Child) -> Before:
 
 
 def _is_missing(body: Body, children: Manifests, seen: Seen) -> bool:
-    """True if the import `body` has found nothing, or is being repeated because it had found nothing."""
+    """True if the import `body` has not found the resource.
+
+    It stays True while that import is deleted and created again to confirm the result.
+    """
     probe = seen.of(body)
     if probe is None:
         return seen.of(_proof_of(body, children)) is not None  # a proof is created only after an empty result
@@ -158,9 +166,10 @@ def _is_missing(body: Body, children: Manifests, seen: Seen) -> bool:
 
 
 def _prove_gone(what: str, child: Child, body: Body, children: Manifests, seen: Seen) -> Progress:
-    """Records the resource as gone once two imports have missed it, each followed by a proof that Keystone answers.
+    """Takes the next step to prove that the child's resource is gone from Keystone, and then records that on the child.
 
-    The child's spec is not written, because K-ORC could then adopt another resource.
+    The import `body` has to find nothing twice, and each time a proof has to show that Keystone answers. The child's
+    spec is not written, because K-ORC could then adopt another resource.
     """
     message = "Keystone does not find it, or a gateway answers in its place"
     proof = _proof_of(body, children)
@@ -176,9 +185,9 @@ def _prove_gone(what: str, child: Child, body: Body, children: Manifests, seen: 
 
 
 def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests, seen: Seen) -> Progress:
-    """Wakes K-ORC for a resource that is enabled in Keystone although its child is disabled.
+    """Makes K-ORC disable the resource again: the child's spec has `enabled: false`, but Keystone does not.
 
-    The child is unlatched, because its spec has nothing left to change.
+    A write of the same spec would not wake K-ORC, so the child is unlatched instead.
     """
     if not korc.idle(child):
         state = decide_child(reference_to(child), children.marks, seen)
@@ -188,7 +197,10 @@ def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests,
 
 
 def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *, enabled: bool) -> Progress:
-    """Waits until K-ORC reports this value of `enabled`."""
+    """Returns done once the child's status has this value of `enabled`, and pending until then.
+
+    The result is impossible if Keystone has refused the change for good.
+    """
     # The child need not be up to date: another change may be pending, such as a password whose Secret is lost.
     if korc.is_reported(child) and child.status.resource.get("enabled") is enabled:
         return done(what)
@@ -202,7 +214,10 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *
 
 
 def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
-    """Checks a 404 on which K-ORC has stopped, which a gateway may have sent. Wakes K-ORC if the resource exists."""
+    """Finds out whether the resource is really gone after K-ORC has stopped on a 404, which a gateway may have sent.
+
+    If an import finds the resource, K-ORC is made to try again. Otherwise `_prove_gone` takes over.
+    """
     body = _import_of(child, children)
     if _is_missing(body, children, seen):
         return _prove_gone(what, child, body, children, seen)
@@ -213,7 +228,7 @@ def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Prog
 
 
 def _state_in(reported: Child) -> Before:
-    """Returns the state in K-ORC's report on an import or a child."""
+    """Returns ENABLED, DISABLED or UNKNOWN, from the status of an import or of a managed child."""
     if "enabled" not in reported.status.resource:
         return Before.UNKNOWN  # K-ORC cannot report a resource with a long description
     return Before.ENABLED if reported.status.resource["enabled"] else Before.DISABLED
@@ -224,7 +239,10 @@ def _disable(child: Child, before: Before, request: str, children: Manifests) ->
 
 
 def _write(child: Child, children: Manifests, *, enabled: bool, annotations: Body | None = None) -> Write:
-    """Sets `enabled` in the child's spec, and renews its login, which may be out of date if the order is frozen."""
+    """Returns the patch that sets `enabled` in the child's spec.
+
+    It also sets the plane's current `cloudCredentialsRef`, because a frozen order does not keep that up to date.
+    """
     change = {
         "metadata": {"annotations": {**(annotations or {}), _MISSED: None}},
         "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {"enabled": enabled}},

@@ -50,9 +50,10 @@ def decide_roles(children: Manifests, seen: Seen) -> Progress:
 
 
 def _user_is_in_doubt(seen: Seen) -> bool:
-    """True while K-ORC reports the user as gone, which may be a gateway's 404 to the lockout's own write.
+    """True if K-ORC reports the order's user as gone, and that is not proved yet.
 
-    A revocation must wait then, because it takes a missing user for proof that the access is gone.
+    The report may be a gateway's 404 to the write that disables the user. Roles and credentials are not revoked
+    meanwhile, because a revocation takes a missing user for proof that the access has ended.
     """
     users = (user for user in seen.of_kind(KORC_USER) if not adoption.is_kept(user))
     return any(map(disabling.is_in_doubt, users))
@@ -72,7 +73,10 @@ def _role_names(seen: Seen) -> list[str]:
 
 
 def decide_request(children: Manifests, seen: Seen) -> Progress:
-    """Marks all credentials as revoked before they are deleted, so that the order does not report them as lost."""
+    """Records on the login's Secret that all credentials so far are revoked, and requests the next generation.
+
+    The lockout does this before it deletes them, so that the order does not report them as lost.
+    """
     login = children.own(SECRET, revocation.LOGIN, seen)
     return Progress(writes=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)))
 
@@ -93,9 +97,9 @@ def decide_credentials(children: Manifests, seen: Seen) -> Progress:
 
 
 def decide_secrets(children: Manifests, seen: Seen) -> Removing:
-    """Deletes the Secrets of the credentials, once those are gone.
+    """Deletes the Secrets that hold the values of the application credentials. Call it once the credentials are gone.
 
-    Otherwise an order that has lost its status would create generation 1 again with the same secret.
+    If they stayed, an order that has lost its status would create generation 1 again with the revoked value.
     """
 
     def keeps(name: str) -> bool:

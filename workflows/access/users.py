@@ -43,13 +43,17 @@ def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
 
     if user.deleting:
         return Progress()
+    # Only a user that the lockout has disabled, and that still exists, needs a new password.
     was_locked_out = disabling.recorded(user) not in (None, Before.GONE) and not korc.vanished(user)
     replacing = _replace_password(what, user, children, lockout, seen) if was_locked_out else None
     return replacing or disabling.decide_enabled(what, user, children, seen)
 
 
 def _gives_access(user: Child, seen: Seen) -> bool:
-    """True if the tenant can have this user's password: the user is the order's own, and has its real name."""
+    """True if the tenant may be able to log in as this user, so that a lockout has to disable it.
+
+    That excludes a foreign or detached user, one that still has its interim name, and one that K-ORC cannot create.
+    """
     if adoption.is_kept(user) or adoption.has_adopted_foreign(user, seen.ids):
         return False
     if adoption.is_interim(user):
@@ -58,7 +62,7 @@ def _gives_access(user: Child, seen: Seen) -> bool:
 
 
 def _is_admin(user: Child, children: Manifests, seen: Seen) -> bool:
-    """True if the order's user is the plane's admin, which the plane may have been changed to after the order."""
+    """True if the order's user is the plane's admin. That happens if a plane is edited to use an ordered user."""
     plane = children.plane
     if keystone_name_key(adoption.name_of(user)) != keystone_name_key(plane.admin_user):
         return False
@@ -79,6 +83,7 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
     message = "Its password is replaced first."
 
     if not made_by_undo:
+        # The number is above that of every existing Secret, because the tenant may know any of their passwords.
         number = max(current, *secrets, 0) + 1
         secret = children.child(SECRET, f"{passwords.STEM}{number}", {_MADE_BY: request})
         return pending(what, message, [write(Act.CREATE, secret)])

@@ -50,7 +50,10 @@ def decide(
 
 
 def _after_request(status: CredentialRotationStatus, target: Target) -> RotationDecision:
-    """Decides once the status has recorded the rotation for this generation of the spec."""
+    """Decides on a `reMint` that has begun: it is finished, is blocked, or still waits for the new credential.
+
+    It has begun if the status records the present `metadata.generation` as the last one that was triggered.
+    """
     if not status.replaces:  # it is over
         ready = find(status.conditions, reasons.READY)
         if ready is not None and ready.reason == reasons.TRIGGERED:

@@ -27,7 +27,8 @@ class Target:
 
     title    names it at the start of a sentence
     current  its generation or uid, which changes with a rotation; empty while there is none
-    state    a text that changes when a request has another effect than a rotation
+    state    a text that changes if a request has replaced the user's password or skipped a failed credential
+             instead of rotating. Such a request must not be repeated
     works    the current credential is delivered, or Available
     missing  the rotation's condition while the credential does not exist
     blocker  the rotation's condition while no rotation may be requested
@@ -72,7 +73,7 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
     """Describes the application credential with which CobaltCore's K-ORC logs in as the plane's admin.
 
     live    its K-ORC ApplicationCredential
-    served  c5c3-orders serves the plane, and not CobaltCore
+    served  True if c5c3-orders runs the plane. Such a plane has no admin credential, and the message explains that
     """
     title = f"ApplicationCredential {plane.namespace}/{admin_credential_name(plane)}"
     if live is None:

@@ -48,7 +48,9 @@ Ids = Mapping[Kind, str]
 
 
 def next_manifest(wanted: Mapping[str, Any], live: Child | None, uid: str, *, adopt: bool) -> dict[str, Any]:
-    """Returns the manifest to write now: `wanted` with the tag, or with the interim name until the resource exists.
+    """Returns the manifest to write now, which is `wanted` changed so that K-ORC cannot adopt a foreign resource.
+
+    A Project gets the order's tag. A User or Service gets an interim name until K-ORC has created its resource.
 
     uid    the order's uid
     adopt  the order adopts an existing resource of the name
@@ -90,7 +92,10 @@ def _project_tags(live: Child | None, uid: str) -> list[str]:
 
 
 def _may_have_real_name(live: Child | None) -> bool:
-    """True once K-ORC has created the resource. Before that, the real name could match a foreign resource."""
+    """True if a User or Service may get its real name, because K-ORC has created the resource under the interim one.
+
+    Before that, K-ORC would adopt a foreign resource that has the real name.
+    """
     if live is None:
         return False
     if not is_interim(live):
@@ -105,7 +110,10 @@ def _interim_name(live: Child | None, uid: str) -> str:
 
 
 def _id_to_record(live: Child | None) -> str:
-    """Returns the value of `KEYSTONE_ID`. The write that gives the real name sets it, and later writes keep it."""
+    """Returns the Keystone id for the annotation `KEYSTONE_ID`, or an empty string if the child gets no annotation.
+
+    The annotation is first set by the write that replaces the interim name with the real one.
+    """
     if live is None:
         return ""
     if not is_interim(live) and KEYSTONE_ID not in live.metadata.annotations:
@@ -141,7 +149,7 @@ def awaits_real_name(child: Child) -> bool:
 
 
 def never_named(child: Child) -> bool:
-    """True if nobody can be using the child's resource, because it does not exist or still has its interim name."""
+    """True if the child's resource does not exist or still has its interim name, so that it cannot be in use."""
     if not child.status.id:
         return finds_only_own(child) or not declares_name(child)
     if child.kind == KORC_PROJECT:
@@ -150,7 +158,10 @@ def never_named(child: Child) -> bool:
 
 
 def renamed_to(child: Child, wanted: Mapping[str, Any], probe: Child) -> str:
-    """Returns the name that somebody else has given the resource in Keystone, or an empty string."""
+    """Returns the resource's name in Keystone if it was renamed by hand, and otherwise an empty string.
+
+    `probe` has read that name. The child's present name, the name in `wanted` and an interim name are no rename.
+    """
     name = str(probe.status.resource.get("name") or "")
     present_name = name_of(child)
     next_name = wanted["spec"]["resource"].get("name", "")
@@ -185,7 +196,7 @@ def other_identity(child: Child, wanted: Mapping[str, Any], ids: Ids) -> str:
 
 
 def finds_only_own(child: Child) -> bool:
-    """True if K-ORC's search for the child can match nothing but the order's own resource."""
+    """True if the child has an order's tag or an interim name, so that K-ORC cannot adopt a foreign resource for it."""
     if child.kind == KORC_PROJECT:
         tags = declared_resource(child).get("tags") or ()
         return any(is_tag(tag) for tag in tags)
@@ -211,7 +222,7 @@ def has_adopted_foreign(child: Child, ids: Ids) -> bool:
 
 
 def deletable(child: Child, ids: Ids) -> bool:
-    """True if K-ORC deletes nothing but the order's own resource together with the child."""
+    """True if deleting the child cannot delete a foreign resource in Keystone."""
     if not _can_adopt_foreign(child):
         return True
     if not child.status.id:

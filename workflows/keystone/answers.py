@@ -42,12 +42,15 @@ BEFORE = "-before-probe"
 
 
 def helper(kind: Kind, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
-    """Returns the manifest of one of the order's helper objects, without a spec."""
+    """Returns the manifest, without a spec, of a temporary child such as a probe or a proof."""
     return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
 
 
 def importing(body: Body, login: Body, what: Body) -> dict[str, Any]:
-    """Makes the manifest an import of `what`, which is an `id` or a `filter`."""
+    """Returns `body` with the spec of an import. `what` is `{"id": ...}` or `{"filter": ...}`.
+
+    `login` is the `cloudCredentialsRef` with which K-ORC looks the resource up.
+    """
     return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": what}}
 
 
@@ -56,7 +59,10 @@ def proof_kind(plane: ControlPlane) -> Kind:
 
 
 def proof(name: str, serves: Kind, marks: Marks, plane: ControlPlane, login: Body) -> dict[str, Any]:
-    """The manifest of a proof with this login. It is removed with the children of the kind that it `serves`."""
+    """Returns the manifest of a proof: an import of a resource that always exists, which K-ORC reads with `login`.
+
+    serves  the kind of the children that the proof is made for. A removal of that kind removes the proof too
+    """
     body = helper(proof_kind(plane), name, plane.namespace, marks)
     body["metadata"]["annotations"] = {SWEPT_WITH: serves.kind}
     what = {"id": plane.keystone_id} if plane.keystone_id else {"filter": {"name": plane.admin_domain}}
@@ -64,7 +70,11 @@ def proof(name: str, serves: Kind, marks: Marks, plane: ControlPlane, login: Bod
 
 
 def decide_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildState:
-    """Creates the import `probe`, and returns READY once it has resolved. After `TRUST` it is created again."""
+    """Creates the import `probe`, and returns READY once it has found its resource.
+
+    A result that is older than `TRUST` does not count, so the import is then deleted and created again. `message`
+    begins the message of every state that is not READY.
+    """
     state = decide_spec(probe, marks, seen)
     if not state.ready or state.child is None:
         return replace(state, message=f"{message}: {state.message}", child=None)
@@ -79,21 +89,26 @@ def decide_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildS
 
 
 def decide_absent(searches: Sequence[Body], answer: Body, message: str, seen: Seen, *, empty: bool) -> ChildState:
-    """Returns READY once the searches have found nothing, and the proof `answer` after them has resolved.
+    """Proves that a resource is missing. Returns READY once the searches are empty and Keystone is shown to answer.
 
-    empty  each search has reported that it finds nothing
+    It creates the imports `searches` first, and the proof `answer` once they have reported. If the proof fails or is
+    late, the searches are repeated.
+
+    empty  the caller has read the searches, and none has found the resource or is still running
     """
     for body in (*searches, answer):
         live = seen.of(body)
         if live is None:
             continue
         if switch := switch_login(live, body["spec"]["cloudCredentialsRef"]):
+            # The plane's login has changed. With the old one, K-ORC could neither resolve nor release the import.
             return waiting(message, live, *switch)
     searched = [live for live in map(seen.of, searches) if live is not None and not live.deleting]
     answered = seen.of(answer)
     if len(searched) < len(searches):
         return _search_again(searches, answer, message, seen)
     if not empty:
+        # A search on which K-ORC has stopped would never report, so it is deleted and then created again.
         given_up = [live for live in searched if not _resolved(live) and is_given_up(live, seen.now)]
         return waiting(message, searched[0], *(write(Act.DELETE, reference_to(live)) for live in given_up))
     if answered is None:
@@ -114,35 +129,46 @@ def waiting(message: str, child: Child | None, *writes: Write) -> ChildState:
 
 
 def is_given_up(probe: Child, now: datetime) -> bool:
-    """True if K-ORC has stopped on the import a while ago, as it does after a 404."""
+    """True if K-ORC has stopped retrying the import, as after a 404, and the import is old enough to be repeated."""
     return korc.terminal_error(probe) is not None and now - (probe.metadata.creation_timestamp or now) >= _RETRY
 
 
 def _search_again(searches: Sequence[Body], answer: Body, message: str, seen: Seen) -> ChildState:
-    """Creates the missing searches. A former proof is deleted first, because the proof must follow the searches."""
+    """Creates those of `searches` that do not exist.
+
+    If the proof `answer` is left from an earlier round, it is deleted first, because only a proof that is newer than
+    the searches counts.
+    """
     former = seen.of(answer)
     if former is None:
         missing = [search for search in searches if seen.of(search) is None]
         return waiting(message, seen.of(searches[0]), *(write(Act.CREATE, search) for search in missing))
     outdated = former.spec.get("import") != answer["spec"]["import"]
     is_over = _resolved(former) or is_given_up(former, seen.now) or outdated
+    # A proof that is still running is left to finish, so that an outage does not repeat the searches in a loop.
     if is_over and not former.deleting:
         return waiting(message, former, write(Act.DELETE, answer))
     return waiting(message, former)
 
 
 def _resolved(probe: Child) -> bool:
-    """True if the import has an id. K-ORC may never report more, as for a description longer than its CRD allows."""
+    """True if the import has found its resource.
+
+    The id is enough, because K-ORC reports nothing else if the resource's description is longer than its CRD allows.
+    """
     return bool(probe.status.id) and korc.terminal_error(probe) is None
 
 
 def _resolved_at(probe: Child) -> datetime | None:
-    """Returns when the import resolved. If K-ORC has reported only the id, the import's creation stands for that."""
+    """Returns when the import found its resource. If K-ORC has reported only the id, returns when it was created."""
     return korc.reported_at(probe) if korc.up_to_date(probe) else probe.metadata.creation_timestamp
 
 
 def _resolved_at_once(probe: Child) -> bool:
-    """True if the proof resolved without delay. A late answer may follow an outage in which the search failed."""
+    """True if the proof has found its resource within `TRUST` of its creation.
+
+    A later success does not count, because Keystone may have been down during the search before it.
+    """
     if not _resolved(probe):
         return False
     if not korc.up_to_date(probe):

@@ -25,7 +25,8 @@ def decide_binding(
 
     imported    the manifest of the role's import
     assigned    the manifest of the RoleAssignment
-    assignment  the state of the RoleAssignment, which is left out while it must not be written
+    assignment  the state of the RoleAssignment. The result omits it, and with it its writes, while the role's import
+                is foreign or is being repeated
     """
     role = decide_child(imported, marks, seen)
     if role.child is not None and korc.stalled(role.child, seen.now):

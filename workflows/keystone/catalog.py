@@ -51,7 +51,8 @@ class Entry:
     """Builds the children of one service in the catalog.
 
     adopt         the order takes over an existing service and its endpoints
-    searches_new  Keystone is searched for a foreign endpoint before any is created. Otherwise only before a move
+    searches_new  True to search Keystone for a foreign endpoint before each new one. With False, it is searched
+                  only before a plain child is replaced by a regional one
     """
 
     children: Manifests
@@ -81,7 +82,7 @@ class Entry:
 
     @property
     def folded_claim(self) -> str:
-        """Returns the Lease by which earlier releases claimed all spellings (`workflows.keystone.legacy`)."""
+        """Returns the name that earlier releases gave the claim. It ignores case and accents in type and name."""
         return claim_name(self.children.plane.key, "Service", self.type, self.name)
 
     def endpoint(self, declared: Endpoint) -> dict[str, Any]:
@@ -119,7 +120,10 @@ class Entry:
         return ""
 
     def read_by_name(self, seen: Seen) -> list[Body]:
-        """Returns the children to read by name, because a list by label misses foreign ones and some of CobaltCore."""
+        """Returns the Region and Endpoints that the step has to read by name, in addition to its list by label.
+
+        That list misses a foreign object with a child's name, and some children that CobaltCore has made.
+        """
         if KORC_REGION in seen.unserved:
             return [self.current(declared, seen) for declared in self.endpoints]
         bodies: list[Body] = [self.region]
@@ -246,14 +250,14 @@ def _current_state(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState:
 
 
 def _is_new(entry: Entry, declared: Endpoint, seen: Seen) -> bool:
-    """True if the next write lets K-ORC create or adopt an endpoint."""
+    """True if the next write for this endpoint would make K-ORC create one in Keystone, or adopt an existing one."""
     if _plain_child_to_move(entry, declared, seen) is not None:
         return True
     return endpoints.could_adopt(entry.current(declared, seen), seen)
 
 
 def _searched_first(entry: Entry, seen: Seen) -> list[Body]:
-    """Returns the manifests of the new children that wait for a search for a foreign endpoint."""
+    """Returns the manifests of the endpoints that may be written only after a search has found no foreign match."""
     bodies: list[Body] = []
     for declared in entry.endpoints:
         current = entry.current(declared, seen)
@@ -276,7 +280,7 @@ def _plain_child_to_move(entry: Entry, declared: Endpoint, seen: Seen) -> Child 
 
 
 def _move(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:
-    """Creates the regional child beside the plain one. Returns None if no move is due."""
+    """Begins to replace the endpoint's plain child by creating the regional one. Returns None if that is not due."""
     plain = _plain_child_to_move(entry, declared, seen)
     if plain is None:
         return None
@@ -296,7 +300,11 @@ def _successor(entry: Entry, declared: Endpoint, seen: Seen) -> Child | None:
 
 
 def _is_replaced(plain: Child, successor: Child | None) -> bool:
-    """True once the plain child is not needed any more, and deleting it leaves the successor's endpoint alone."""
+    """True if the plain child may be deleted, or is being deleted already.
+
+    That requires a regional child with an endpoint (`successor`). If both may have the same endpoint, the plain child
+    must also be detached, or its deletion would remove that endpoint.
+    """
     if plain.deleting:
         return True
     if successor is None:

@@ -74,9 +74,9 @@ def decide_spec(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
 
 
 def check_writable(child: Child, wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """Returns the state of a child that is foreign or being deleted, and None for any other.
+    """Returns None if the order may write the child. Otherwise returns why not: it is foreign, or is being deleted.
 
-    For a child in deletion, the state has the writes that let K-ORC finish.
+    In the second case, the state has the writes that let K-ORC finish the deletion.
     """
     state = foreign_or_deleting(child, marks)
     if state is None or state.phase is Phase.REFUSED:
@@ -93,7 +93,10 @@ def check_writable(child: Child, wanted: Body, marks: Marks, seen: Seen) -> Chil
 
 
 def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """Delays a child that refers to an object in deletion, because the reference would block that deletion."""
+    """Returns a waiting state if `wanted` refers to another of the order's children that is being deleted, or None.
+
+    `wanted` must not be created yet, because K-ORC does not finish deleting an object that another refers to.
+    """
     spec = wanted.get("spec") or {}
     for other in seen.children.values():
         if other.deleting and _refers(spec, other) and marks.own(other.metadata):
@@ -108,7 +111,7 @@ def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None
 def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
     """Turns K-ORC's report on a child into a state: FAILED after a terminal error, and otherwise WAITING or READY.
 
-    is_ready  replaces the default test, which is that the child is Available with its current spec
+    is_ready  whether the child counts as ready. With None, it does if it is Available with its current spec
     """
     named = mention(reference_to(child))
     error = korc.terminal_error(child)
@@ -134,7 +137,7 @@ def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
 
 
 def retry_latched(child: Child, seen: Seen) -> ChildState:
-    """Reports the error on which K-ORC has stopped, and makes K-ORC try again once the pause is over."""
+    """Returns FAILED with the error on which K-ORC has stopped, and with an unlatch if the next attempt is due."""
     message = f"K-ORC has stopped on {mention(reference_to(child))}: {korc.terminal_error(child)}"
     if not korc.unlatch_due(child, seen):
         return ChildState(phase=Phase.FAILED, message=f"{message} (tried again after a pause)", child=child)
@@ -197,9 +200,10 @@ def unlatch(child: Child, now: datetime) -> Write:
 
 
 def switch_login(child: Child, login: Body | None) -> tuple[Write, ...]:
-    """Gives the child this `cloudCredentialsRef`, unless it has it.
+    """Returns the patch that sets the child's `cloudCredentialsRef` to `login`, or no write if it has that value.
 
-    K-ORC logs in before it releases any object, even an import. An outdated login would block the deletion forever.
+    A deletion needs this, because K-ORC logs in before it releases any object, even an import. An outdated login would
+    block the deletion forever.
     """
     if login is None or child.spec.get("cloudCredentialsRef") == login:
         return ()
@@ -284,10 +288,10 @@ def _is_usable(dependency: Child | None) -> bool:
 
 
 def _recreate_if_outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
-    """Deletes a child that refers to an outdated Keystone id, so that it is created again.
+    """Deletes the child if a resource that it refers to has got a new id in Keystone. Returns None otherwise.
 
-    Newer versions of K-ORC recreate a vanished resource under a new id. They do not reconcile its dependents, which
-    stay Available.
+    For example, newer versions of K-ORC create a vanished service again under a new id. They do not reconcile its
+    endpoints, which stay Available although they are gone. The next decision creates the deleted child again.
     """
     for field, dependency in joins.items():
         live = seen.of(dependency)

@@ -37,6 +37,7 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mappin
         wanted = with_enabled(wanted, enabled=False)  # an order never enables what an administrator has disabled
     state = decide_child(wanted, children.marks, seen, joins)
     if any(due.act is Act.WAKE for due in state.writes):
+        # A wake-up retries after an error, so that error stays in the condition while the import checks the endpoint.
         return updates.check_before_write(probed, live, wanted, seen, failure=state) or state
     if any(_makes_korc_write(due, live) for due in state.writes):
         return updates.check_before_write(probed, live, wanted, seen) or state
@@ -51,7 +52,10 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mappin
 
 
 def check_in_place(wanted: Body, live: Child, children: Manifests, seen: Seen) -> ChildState | None:
-    """Imports the endpoint by its id. Returns None if it is enabled, as declared, and not in another region."""
+    """Reads the endpoint from Keystone by its id, and returns None if it was not changed by hand.
+
+    Otherwise it returns the wait for that import, or the change: another URL, interface, region or `enabled`.
+    """
     probed = _probed(wanted, children)
     return _check_region(probed, live, children, seen) or updates.check_before_write(probed, live, wanted, seen)
 
@@ -82,7 +86,10 @@ def region_command(region: str, id_: str) -> str:
 
 
 def could_adopt(wanted: Body, seen: Seen) -> bool:
-    """True if the child's next write would make K-ORC search for an endpoint that it has not searched for before."""
+    """True if writing `wanted` would make K-ORC search Keystone for an endpoint, and adopt a match.
+
+    That is so for a new child, and for a child without an id whose URL is about to change.
+    """
     live = seen.of(wanted)
     if live is None:
         return True
@@ -104,6 +111,7 @@ def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Seen) -> Ch
         elif foreign := foreign_or_deleting(live, children.marks):
             return foreign
         elif not as_declared(live, search) or has_lost_resource(live):
+            # The search is for an earlier URL, or its match was deleted. K-ORC never repeats it, so it is made anew.
             return ChildState(phase=Phase.PROBING, message=f"{message}.", writes=(write(Act.DELETE, search),))
         elif korc.read_probe(live) is not korc.Probe.RESOLVED:
             unresolved.append(search)
@@ -145,7 +153,10 @@ def _is_elsewhere(endpoint: Child, children: Manifests) -> bool:
 
 
 def _if_reported_elsewhere(live: Child, wanted: Body, children: Manifests, seen: Seen) -> ChildState | None:
-    """Handles an endpoint that K-ORC last saw in another region. K-ORC is woken once an import finds it back."""
+    """Handles an endpoint whose status has a region other than the plane's. Returns None for any other endpoint.
+
+    An import checks where it is now. Once it is back in the plane's region, K-ORC is woken to update the status.
+    """
     if not korc.up_to_date(live) or not _is_elsewhere(live, children):
         return None
     if obstacle := check_in_place(wanted, live, children, seen):

@@ -93,7 +93,7 @@ def finalizer(kind: Kind) -> str:
 
 
 def has_begun(child: Child) -> bool:
-    """True if the child has K-ORC's finalizer. Without it, a deletion leaves the resource in Keystone."""
+    """True if K-ORC has set its finalizer on the child. Deleting a child without it leaves the resource in Keystone."""
     return finalizer(child.kind) in child.metadata.finalizers
 
 
@@ -168,16 +168,16 @@ def is_retrying(child: Child) -> bool:
 
 
 def reported_at(child: Child) -> datetime | None:
-    """Returns when K-ORC's latest result on the child began, whether that is a success or an error."""
+    """Returns when the child's condition `Progressing` last changed, whether to a success or to an error."""
     progressing = find(child.status.conditions, "Progressing")
     return progressing.last_transition_time if progressing else None
 
 
 def refresh_overdue(child: Child, now: datetime) -> bool:
-    """True if K-ORC has announced that it will read an updated resource again, and has not done so.
+    """True if K-ORC has updated the resource, and is overdue with the read that completes the child's status.
 
-    After an update K-ORC relies on its own status write to reconcile again. If Keystone's cache returns the old
-    resource once, the second status equals the first and causes no event.
+    K-ORC reports that this read will follow, and relies on that status write to trigger it. If Keystone's cache then
+    returns the old resource, K-ORC writes the same status again. That causes no event, so K-ORC never continues.
     """
     progressing = find(child.status.conditions, "Progressing")
     if progressing is None or progressing.status != "True" or progressing.message != REFRESHING:
@@ -335,7 +335,10 @@ def classify_wait(plane: ControlPlane, waited_on: Iterable[Child]) -> tuple[str,
 
 
 def transport_latched(child: Child) -> bool:
-    """True if K-ORC has stopped although Keystone did not reject the request itself, so a retry can succeed."""
+    """True if K-ORC has stopped on an error that a retry can cure, such as a broken connection, a 401 or a 503.
+
+    It is False if Keystone has rejected the content of the request.
+    """
     progressing = find(child.status.conditions, "Progressing")
     if progressing is None or progressing.observed_generation != child.metadata.generation:
         return False

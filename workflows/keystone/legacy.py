@@ -30,9 +30,10 @@ def is_nameless(child: Child) -> bool:
 
 
 def keep_nameless(wanted: dict[str, Any], child: Child, *, adopt: bool) -> dict[str, Any]:
-    """Removes the interim name from the manifest of a nameless child whose resource exists.
+    """Returns `wanted` without a name if the child declares none, has a resource, and is not Available yet.
 
-    That resource may be another order's, so it keeps its name until the child is Available and gets the real one.
+    That resource may be another order's, so it must not be renamed to the interim name. It gets its real name once the
+    child is Available. For any other child, `wanted` is returned unchanged.
     """
     if adopt or child.kind == KORC_PROJECT or not is_nameless(child):
         return wanted
@@ -75,6 +76,9 @@ def check_shared(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
 
 
 def with_folded_claim(claim: Write, folded_claim: str) -> Write:
-    """Makes the claim on an exact name also respect the Lease `folded_claim`, which covered all its spellings."""
+    """Returns the write `claim`, extended to respect another order's Lease of the name `folded_claim`.
+
+    Earlier releases made that Lease, which claims a service's name in all its spellings.
+    """
     labels = {**claim.body["metadata"]["labels"], EXACT: "true"}
     return replace(claim, body={"metadata": {"labels": labels}, "folded": folded_claim})

@@ -117,7 +117,10 @@ def granted(assignments: Sequence[Body]) -> list[Body]:
 
 
 def check_withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
-    """Returns the False condition `type_` if a resync has found all granted roles withdrawn by hand in Keystone."""
+    """Returns the False condition `type_` if the user has lost all its ordered roles, and otherwise None.
+
+    A role is lost if a resync has found that it was withdrawn by hand in Keystone.
+    """
     orders = granted(assignments)
     if not orders:
         return None
@@ -131,7 +134,10 @@ def check_withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
 
 
 def is_last_role(name: str, assignments: Sequence[Body]) -> bool:
-    """True if all granted assignments of a user and project are being deleted, and the named one was deleted last."""
+    """True if removing the KeystoneRoleAssignment `name` takes away the user's last role on the project.
+
+    That is so if all granted `assignments` are being deleted, and this one has the latest deletion time.
+    """
     metadata = [order["metadata"] for order in granted(assignments)]
     if not metadata or not all(meta.get("deletionTimestamp") for meta in metadata):
         return False

@@ -51,9 +51,10 @@ class Probed:
 
     folded_claim    the Lease by which earlier releases claimed all spellings (`workflows.keystone.legacy`)
     adopt           the order may adopt an existing resource, so there is no probe
-    same            with `adopt`: True if a Keystone name and resource fields identify the wanted resource
+    same            given the name and the `spec.resource` of a foreign K-ORC object, returns True if that object
+                    manages the resource that the order would adopt
     any_generation  the child is ready once it is Available, even while K-ORC is still applying a later spec
-    exact           a write requires the version that was read, to preserve concurrent changes
+    exact           an update fails if the child has changed since it was read, so that no such change is overwritten
     """
 
     child: Body
@@ -133,9 +134,10 @@ def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | 
 
 
 def check_name(probed: Probed, child: Child, seen: Seen, after: datetime | None = None) -> ChildState | None:
-    """Probes for the name of an existing child. Returns None if no resource has it, or only the order's own.
+    """Probes for the child's name. Returns None if it is free, or if the order's own resource has it.
 
-    after  the probe must be newer than this time, as well as newer than K-ORC's latest report on the child
+    Otherwise it returns the wait for the probe, or a collision. A probe is repeated if it is older than K-ORC's latest
+    report on the child, or older than `after`.
     """
     if waiting := wait_for_probe(probed, seen, BEFORE_WRITE):
         return waiting
@@ -186,7 +188,7 @@ def has_lost_resource(probe: Child) -> bool:
 
 
 def claiming(namespace: str, lease: str, label: str) -> Write:
-    """Returns the write that claims a name by this Lease. `label` says what has the name, such as `project`."""
+    """Returns the write that claims a name with the Lease `lease`. `label` is the kind of name, such as `project`."""
     return Write(
         act=Act.CLAIM, kind=LEASE, namespace=namespace, name=lease, body={"metadata": {"labels": {CLAIMS: label}}}
     )

@@ -62,7 +62,10 @@ def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
 
 
 def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | None:
-    """Refuses a name under which the order could get a resource that it did not ask for, even with `adopt`."""
+    """Refuses a name that begins like an interim name, or has white space at one end. Returns None for any other.
+
+    Under such a name the order could get a resource that it did not ask for, so `adopt` does not permit it either.
+    """
     name = probed.child["spec"]["resource"]["name"]
     remedy = "Delete this order and create one with another name."
     if keystone_name_key(name).strip().startswith(adoption.INTERIM):
@@ -186,7 +189,11 @@ def _check_adopted_foreign(probed: Probed, child: Child, seen: Seen) -> ChildSta
 
 
 def _check_refused_as_duplicate(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
-    """Handles a child whose name Keystone has refused because another resource got it after the probe."""
+    """Handles a child for which Keystone has answered 409, because another resource took the name after the probe.
+
+    With `adopt`, a child that has an id is created again, to adopt that resource. Any other child is deleted if the
+    name is still taken, and retried if it is free. Returns None without a 409, or if the child's resource is in use.
+    """
     if not korc.conflicts(child) or not adoption.never_named(child):
         return None
     if probed.adopt and child.status.id:
@@ -197,7 +204,12 @@ def _check_refused_as_duplicate(probed: Probed, child: Child, seen: Seen) -> Chi
 
 
 def _delete_if_name_is_taken(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
-    """Probes for the name that a child has yet to get. Deletes the child if it is taken; returns None if it is free."""
+    """Probes for the real name of a child whose resource does not have it yet. Returns None if the name is free.
+
+    If it is taken, the child is deleted together with the report of the collision. The report alone would leave the
+    child's resource in Keystone under its interim name, unused, for as long as the collision lasts. Without the child,
+    the order is back at its first probe, and starts again once the name is free.
+    """
     obstacle = probing.check_name(probed, child, seen)
     if obstacle is None or obstacle.phase is not Phase.COLLISION:
         return obstacle
@@ -266,7 +278,9 @@ def _is_ready(probed: Probed, child: Child, wanted: Body) -> bool:
 def _check_wake_up(
     probed: Probed, child: Child, wanted: Body, seen: Seen, failure: ChildState | None = None
 ) -> ChildState | None:
-    """Returns None once K-ORC can be woken without adopting a foreign resource or undoing an administrator's change.
+    """Checks that waking K-ORC neither adopts a foreign resource nor undoes an administrator's change.
+
+    Returns None if it is safe, and otherwise the state to report instead of waking K-ORC.
 
     failure  K-ORC's error on the child, which the order keeps reporting while it waits for an import by id
     """
@@ -282,7 +296,10 @@ def _check_wake_up(
 
 
 def _check_search_by_name(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
-    """Checks what K-ORC would find for a child without an id, which it searches for by name."""
+    """Does the work of `_check_wake_up` for a child without an id, whose resource K-ORC will search for by name.
+
+    Returns None if that search is harmless: the name is free, is the order's own, or the order may adopt its resource.
+    """
     if probed.adopt:
         return None  # the order accepts any resource of the name
     if adoption.finds_only_own(child) or legacy.is_nameless(child):

@@ -32,7 +32,10 @@ _READY = ChildState(phase=Phase.READY)
 
 class _Korc(Controller):
     def pending(self, sweep: Sweep) -> Pending:
-        """Continues the revocations whose child is gone, and names the children that must stay for the moment."""
+        """Returns the work that a removal has besides deleting children, and the children that this work still needs.
+
+        The work is to confirm, for each deleted role assignment or credential, that Keystone no longer has it.
+        """
         if sweep.plane is None:
             return Pending()
         writes: list[Write] = []
@@ -67,6 +70,7 @@ class _Korc(Controller):
             writes.append(detach(child))
         if sweep.plane is not None:
             writes += _with_working_login(child, sweep, sweep.plane)
+        # A restore's finalizers are removed only if no deletion in Keystone has to be waited for.
         if adoption.is_kept(child) or sweep.plane is None:
             writes += _without_restored_finalizers(child)
         return tuple(writes)
@@ -120,7 +124,7 @@ def _needed_for_deletions(sweep: Sweep, plane: ControlPlane, revocations: Sequen
 
 
 def _stands_for_foreign(child: Child, sweep: Sweep) -> ChildState | None:
-    """Detaches a child whose resource in Keystone is not the order's."""
+    """Detaches a child whose resource in Keystone is not the order's, so that it stays. Returns None for any other."""
     if not _would_delete_foreign(child, sweep.seen):
         return None
     message = f"It has adopted a foreign resource in Keystone, {child.status.id}, which is left alone."
@@ -128,7 +132,10 @@ def _stands_for_foreign(child: Child, sweep: Sweep) -> ChildState | None:
 
 
 def _finalizers_out_of_order(child: Child, sweep: Sweep) -> ChildState | None:
-    """Repairs a restored child that has finalizers which K-ORC cannot remove, or lacks K-ORC's own."""
+    """Repairs the finalizers of a child from a backup before it is deleted. Returns None if they need no repair.
+
+    A finalizer that the restore has set would block the deletion forever. Without K-ORC's own, the resource would stay.
+    """
     if writes := _without_restored_finalizers(child):
         message = "It was restored from a backup with K-ORC's finalizers, which K-ORC cannot remove."
         return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=child)
@@ -144,9 +151,14 @@ def _finalizers_out_of_order(child: Child, sweep: Sweep) -> ChildState | None:
 
 
 def _may_find_foreign(child: Child, sweep: Sweep) -> ChildState | None:
-    """Probes for the name of a child without an id, because K-ORC would delete whatever has that name."""
+    """Protects a foreign resource from a child without an id, for which K-ORC would delete whatever has the name.
+
+    A probe searches for the name, and the child is detached if a foreign resource has it. Returns None once deleting
+    the child is safe.
+    """
     if child.kind not in adoption.BY_NAME or child.status.id or adoption.finds_only_own(child):
         return None
+    # K-ORC deletes nothing in Keystone for a detached child, or for one without its finalizer.
     if adoption.is_kept(child) or not korc.has_begun(child):
         return None
     unknown = "It never got an id. A resource of its name in Keystone may be foreign, and is left alone."
@@ -161,7 +173,11 @@ def _may_find_foreign(child: Child, sweep: Sweep) -> ChildState | None:
 
 
 def _keystone_answers(child: Child, sweep: Sweep) -> ChildState:
-    """Returns READY once the imports that must precede the deletion of this child have their answers."""
+    """Returns READY once Keystone is shown to answer, so that K-ORC will not take an outage for a finished deletion.
+
+    A Service also waits for the search for foreign endpoints. A role assignment or a credential also waits for the
+    probe that records its revocation.
+    """
     marks = sweep.marks
     plane = sweep.plane
     if child.kind == KORC_SERVICE and shared_service.is_searched(child):
@@ -189,7 +205,10 @@ def _deletes_resource(child: Child) -> bool:
 
 
 def _proof(sweep: Sweep, plane: ControlPlane) -> Body | None:
-    """Returns the proof that precedes all deletions that are due now. It is named after the first of them."""
+    """Returns the manifest of the proof that Keystone answers, or None if no deletion in Keystone is due.
+
+    All deletions that are due now share this proof. It is named after the first of their children.
+    """
     for child in sweep.leaving:
         if child.kind.group == KORC_GROUP and _deletes_resource(child):
             name = child.metadata.name + answers.BEFORE
@@ -198,7 +217,10 @@ def _proof(sweep: Sweep, plane: ControlPlane) -> Body | None:
 
 
 def _revocations(sweep: Sweep) -> list[revocation.Revocation]:
-    """Returns the open revocations. One is given up if its child is to stay after all, or its user is deleted."""
+    """Returns the revocations that have begun and have to be finished.
+
+    One is left out if the order wants its child again, or if the user is deleted too, which ends the access anyway.
+    """
     leaving = {child.metadata.name for child in sweep.leaving}
     going_on = []
     for revoking in revocation.revocations(sweep.marks, sweep.seen):
@@ -210,16 +232,16 @@ def _revocations(sweep: Sweep) -> list[revocation.Revocation]:
 
 
 def _user_stays(references: Mapping[str, str], sweep: Sweep) -> bool:
-    """True unless this removal also deletes the user, whose roles and credentials Keystone then removes by itself.
+    """True if the user in `references["userRef"]` survives this removal. It is also True for a group.
 
-    A group always stays.
+    If the user is deleted, Keystone removes its roles and credentials by itself, so they need no revocation.
     """
     user = references.get("userRef", "")
     return sweep.keeps(user) or not user.startswith(sweep.marks.prefix)
 
 
 def _with_working_login(child: Child, sweep: Sweep, plane: ControlPlane) -> tuple[Write, ...]:
-    """The writes that give a child in deletion the login with which K-ORC can finish."""
+    """Returns the patch, if one is needed, that gives a child in deletion a login with which K-ORC can finish."""
     is_import = child.spec.get("managementPolicy") == "unmanaged"
     if is_import and child.spec.get("cloudCredentialsRef") == plane.managed_cred_ref:
         return ()  # proofs and searches are made with the login that deletes
@@ -229,6 +251,7 @@ def _with_working_login(child: Child, sweep: Sweep, plane: ControlPlane) -> tupl
         return switch_login(child, plane.managed_cred_ref)
     goes_with_user = not _user_stays(child.spec.get("resource") or {}, sweep)
     if goes_with_user and revocation.admin_refused(child) and not adoption.is_kept(child):
+        # The admin may not delete the credential. It is detached, so that it does not block the deletion of its user.
         kept = {"spec": {"managedOptions": {"onDelete": "detach"}}}
         return (patch(reference_to(child), kept, log="Keystone removes the credential with its user"),)
     return revocation.login_to_delete(child, sweep.marks, plane, sweep.seen)
@@ -240,7 +263,11 @@ def _would_delete_foreign(child: Child, seen: Seen) -> bool:
 
 
 def _before_keystone(child: Child, seen: Seen) -> ChildState | None:
-    """The state of a child without an id that K-ORC has not sent to Keystone, or is creating now."""
+    """Handles two kinds of child without an id that need no probe before their deletion. Returns None for any other.
+
+    A child that still waits for a dependency has never reached Keystone, and is detached. A child that is younger than
+    `CREATE_GRACE` is given time to report its id.
+    """
     if korc.terminal_error(child) is not None or korc.is_retrying(child):
         return None
     progressing = find(child.status.conditions, "Progressing")

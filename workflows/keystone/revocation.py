@@ -70,7 +70,7 @@ _SINCE = "c5c3.io/revoking-since"
 
 
 class Revocable(NamedTuple):
-    """How the revocation of one kind of child is probed.
+    """Describes the probe that records the revocation of a role assignment, or of an application credential.
 
     probe_kind  the kind of the probe that records the revocation
     id_field    the field of the child's `status.resource` with the id that this probe imports
@@ -94,7 +94,9 @@ _SEARCHED_BY = ("roleRef", "userRef", "groupRef", "projectRef", "domainRef", "de
 
 
 def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
-    """Decides on the first stage. The state is READY once the child may be deleted.
+    """Prepares the deletion of a role assignment or credential (stage 1 above). Returns READY once it may be deleted.
+
+    By then a probe records how to find the resource, and Keystone has answered the login that will delete it.
 
     proved  the state of the proof that Keystone answers the plane's admin
     """
@@ -113,7 +115,10 @@ def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: Con
 def _prove_users_login(
     credential: Child, probe: Body, proved: ChildState, marks: Marks, plane: ControlPlane, seen: Seen
 ) -> ChildState:
-    """Checks that Keystone answers the user's own login. If it cannot, the credential gets the admin's login."""
+    """Returns READY once Keystone has answered the user's own login, with which K-ORC will delete the credential.
+
+    If that login does not work, the credential is switched to the login of the plane's admin.
+    """
     # A user may read only their own project, so the probe, which imports that project, is also the proof.
     login = {**credential.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
     as_user = importing(probe, login, probe["spec"]["import"])
@@ -144,7 +149,10 @@ def _with_start_recorded(state: ChildState, credential: Child, probe: Child | No
 
 
 def recorded_start(credential: Child) -> datetime | None:
-    """Returns when the credential's revocation began. None while its first probe exists, whose age shows that."""
+    """Returns when the credential's revocation began, if `_with_start_recorded` has stored that time, or None.
+
+    Until then the first probe still exists, and its creation time is the start.
+    """
     return parsed(credential.metadata.annotations.get(_SINCE, ""))
 
 
@@ -204,7 +212,7 @@ def admin_refused(child: Child) -> bool:
 
 
 def probes_of(child: Child) -> set[str]:
-    """Returns the names of the probe and the imports that must stay while this child is being revoked."""
+    """Returns the names of the children that revoking this child needs: its probe, and its role and group imports."""
     return {child.metadata.name + PROBE} | _imports(korc.declared_resource(child))
 
 
@@ -220,7 +228,10 @@ def domain_of(group: Child) -> str:
 
 @dataclass(frozen=True)
 class Revocation:
-    """A revocation that has begun. It is read from the probe of the first stage, because the child may be gone."""
+    """The revocation of a role assignment or credential that has begun and is not confirmed yet.
+
+    All its facts come from the probe that was created before the deletion, because the child itself may be gone.
+    """
 
     kind: Kind
     probe: Child
@@ -274,7 +285,10 @@ def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
 
 
 def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
-    """Decides on the stages after the child is gone. The state is READY once Keystone no longer has the resource."""
+    """Confirms a revocation after the child's deletion (stages 2 and 3 above). READY means that the resource is gone.
+
+    If a search still finds the resource, a temporary child adopts it and is deleted, which deletes the resource.
+    """
     login = plane.managed_cred_ref
     message = PROBED[revocation.kind].message
     search = importing(revocation.child(SEARCH), login, {"filter": revocation.filter})
@@ -287,6 +301,7 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
 
     resource_is_left = live_search is not None and not live_search.deleting and korc.available(live_search)
     if resource_is_left and live_adopter is None:
+        # K-ORC has released the child and left its resource. Only a managed child can delete that, so one adopts it.
         return waiting(message, None, write(Act.CREATE, _adopting(adopter, revocation, login)))
     if resource_is_left:
         return waiting(message, None, write(Act.DELETE, search))  # it is repeated once the adopter is gone
@@ -303,7 +318,10 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
 
 
 def _found_nothing(search: Child, revocation: Revocation, seen: Seen) -> bool:
-    """True if the search is empty, or if its role, user, group or project is gone, and the access with it."""
+    """True if the search shows that the access has ended.
+
+    Either it has found nothing, or it cannot run because the role, user, group or project that it names is gone.
+    """
     if korc.pending_external(search):
         return True
     if korc.latest_message(search).endswith(" to be created"):
@@ -343,9 +361,10 @@ def _imported_id(probe: Child | None) -> str:
 
 
 def release_login(child: Child, now: datetime) -> tuple[Write, ...]:
-    """Wakes K-ORC once a minute while it holds a deleted login Secret.
+    """Wakes K-ORC once a minute by an annotation, while its finalizer holds the deleted Secret of a user's login.
 
-    K-ORC checks the Secret when an object that uses it is deleted, but not when that object gets the admin's login.
+    K-ORC checks whether the Secret is still in use when an object that uses it is deleted. It does not when that object
+    is switched to the admin's login, and would then hold the Secret forever.
     """
     meta = child.metadata
     if not meta.name.endswith(LOGIN) or meta.deletion_timestamp is None:

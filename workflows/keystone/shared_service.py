@@ -37,7 +37,10 @@ def probes_of(service: Child) -> set[str]:
 
 
 def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, seen: Seen) -> ChildState:
-    """Returns READY once Keystone has shown that the service has no endpoint."""
+    """Returns READY if the Service may be deleted, because Keystone has shown that it has no endpoint left.
+
+    If it has one that others have added, or that cannot be checked, the state's write detaches the Service instead.
+    """
     if plane is None:
         return _without_plane(service)
     name = service.metadata.name
@@ -60,7 +63,11 @@ def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, se
 
 
 def _without_plane(service: Child) -> ChildState:
-    """Detaches and deletes the Service at once. Its login is put back here, because no later step knows it."""
+    """Detaches and deletes the Service in one go, so that it stays in the catalog after the ControlPlane is gone.
+
+    Detaching removes the child's login, which K-ORC needs to release it. The last write restores that login, because
+    without the plane it could not be looked up later.
+    """
     detached = _detached(service, "its endpoints cannot be examined without the ControlPlane")
     body = reference_to(service)
     login = patch(body, {"spec": {"cloudCredentialsRef": service.spec["cloudCredentialsRef"]}})

@@ -26,9 +26,11 @@ _COMPARED_FIELDS = ("type", "interface", "url")
 def check_before_write(
     probed: Probed, child: Child, wanted: Body, seen: Seen, failure: ChildState | None = None
 ) -> ChildState | None:
-    """Imports the resource by its id. Returns None once a recent import has found it as K-ORC left it.
+    """Reads the resource from Keystone by its id. Returns None once it is safe to write the child.
 
-    failure  K-ORC's error on the child, if the write only wakes K-ORC. The order keeps reporting it during the import
+    It is safe if a recent import has found the resource, and nothing in it was changed by hand.
+
+    failure  the child's failed state, if the write is only a retry. It is reported while the import is running
     """
     by_id = _with_probe_by_id(probed, child)
     if waiting := probing.wait_for_probe(by_id, seen, probing.BEFORE_WRITE):
@@ -107,6 +109,7 @@ def if_vanished(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Child
         return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
 
     probe = seen.of(probed.probe)
+    # Once the import has found the resource, K-ORC's 404 is disproved, and the obstacle is the real cause.
     if probe is not None and probe.status.id:
         return obstacle
     # The order keeps reporting K-ORC's error until an import shows otherwise.
@@ -149,7 +152,10 @@ def _check_exists(probed: Probed, child: Child, seen: Seen) -> ChildState | None
 
 
 def _copy_enabled_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
-    """Writes Keystone's value of `enabled` into the child, or K-ORC would undo it. Returns None if the two agree."""
+    """Copies `enabled` from Keystone to the child's spec. Returns None if the two agree.
+
+    Otherwise the next write would make K-ORC undo it when an administrator has disabled or enabled the resource.
+    """
     probe = probed.live_probe(seen)
     enabled_in_keystone = probe.status.resource.get("enabled") is True
     enabled_in_child = not adoption.declares_disabled(child)
@@ -182,7 +188,10 @@ def _predates_last_write(probe: Child, child: Child) -> bool:
 
 
 def _only_id_is_known(probed: Probed, probe: Child, seen: Seen) -> ChildState:
-    """Waits for the rest of an import. It never comes if the resource does not fit the status in K-ORC's CRD."""
+    """Returns the state while the probe has reported the resource's id but not its fields: WAITING, and later FAILED.
+
+    The fields never come if they do not fit K-ORC's CRD, as with a description of more than 255 characters.
+    """
     if korc.age(probe, seen.now) < korc.RESPONSE_TIME or korc.is_retrying(probe):
         message = f"{probed.wording.subject} is being read from Keystone: {korc.latest_message(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)

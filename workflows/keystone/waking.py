@@ -38,7 +38,10 @@ def is_retried(child: Child, now: datetime) -> bool:
 
 
 def plain_wake_up(child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:
-    """Returns the write that wakes K-ORC, if one is due and needs no guard. `removing` is True for a deleted order."""
+    """Returns the write that wakes K-ORC on a failing child, if it is due and cannot undo a change in Keystone.
+
+    `guarded_wake_up` handles the other children. `removing` is True for a deleted order.
+    """
     if removing and child.status.id:
         # No decision guards a child during a removal, but the search for foreign endpoints needs its service Available.
         return _wake_up_if_due(child, seen)
@@ -48,7 +51,10 @@ def plain_wake_up(child: Child, seen: Seen, *, removing: bool) -> tuple[Write, .
 
 
 def guarded_wake_up(child: Child, seen: Seen) -> tuple[Write, ...]:
-    """Returns the write that wakes K-ORC, if one is due and needs a guard. The caller applies that guard."""
+    """Returns the write that wakes K-ORC on a failing managed User, Project, Service or Endpoint, if it is due.
+
+    It could undo an administrator's change, so the caller has to check Keystone first (`workflows.keystone.updates`).
+    """
     return _wake_up_if_due(child, seen) if _needs_guard(child) else ()
 
 

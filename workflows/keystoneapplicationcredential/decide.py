@@ -89,7 +89,10 @@ def _is_deleting(order: Body) -> bool:
 
 
 def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | None:
-    """Refuses a new credential while a role is being taken away, because a credential gets all of the user's roles.
+    """Returns the False condition while no new credential may be made, and otherwise None.
+
+    A credential gets all of the user's roles. So none is made while the user has a role that the plane no longer
+    allows, or while its last role is being deleted.
 
     bound  the KeystoneRoleAssignments whose role the user has
     """
@@ -112,7 +115,7 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
 
 
 def password_state(user_order: Body, korc_user: Child | None, now: datetime) -> PasswordState:
-    """Tells whether the password in this KeystoneUser's status is about to be replaced."""
+    """Returns whether the password in this KeystoneUser's status stays, is due to be replaced, or is being replaced."""
     if membership.condition_of(user_order, "UserReady").get("reason") == ROTATION_REFUSED:
         return PasswordState.CURRENT  # Keystone refuses the next password, so this one stays
     spec = KeystoneUserSpec.model_validate(user_order["spec"])
@@ -128,7 +131,10 @@ def password_state(user_order: Body, korc_user: Child | None, now: datetime) -> 
 
 
 def grants(assignments: Sequence[Body]) -> str:
-    """Returns a text that changes whenever a role is bound, or bound again. A refused login is tried again then."""
+    """Returns the times at which the user's roles were bound, as one text.
+
+    A login that Keystone has refused is tried again when this text changes, because a missing role may be the cause.
+    """
     conditions = (membership.condition_of(assignment, "AssignmentReady") for assignment in assignments)
     bound_at = [condition["lastTransitionTime"] for condition in conditions if condition.get("status") == "True"]
     return ",".join(sorted(bound_at))
@@ -158,9 +164,9 @@ def series(
 
 
 def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
-    """Returns a test for the names of the children that the status accounts for.
+    """Returns a predicate on a child's name: False if its generation is neither the live nor the previous one.
 
-    The watcher treats any other child, such as a successor that is being made, as a reason to reconcile.
+    The watcher treats such a child, for example a successor that is being made, as a reason to reconcile.
     """
     status = CredentialStatus.model_validate(order.status)
     prefix = marks(ref, "").prefix

@@ -43,9 +43,8 @@ DELIVER = Step(
     _DELIVERY,
     after=PROVISION,
     skipped=decide.LAYOUT.skipped,
-    despite=lambda inputs: bool(
-        inputs.order.status.get("credentialID")
-    ),  # the live credential works while the next fails
+    # The live credential is still delivered while its successor fails.
+    despite=lambda inputs: bool(inputs.order.status.get("credentialID")),
 )
 REVOKE = Stage("revoke the credentials, and keep the user's login current meanwhile")
 ROTATION = Rotation("request_credential", upcoming=partial(read_next_rotation, "credentialGeneration", "nextRotation"))

@@ -53,7 +53,7 @@ marks = partial(plain_marks, "catalogentry")
 
 
 def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
-    """Returns a test of a child's name that is False for the endpoints which the spec no longer declares."""
+    """Returns a predicate on a child's name: False only for an endpoint that was removed from the spec."""
     stem = f"{marks(ref, '').prefix}endpoint-"
     declared = {endpoint.interface for endpoint in KeystoneCatalogEntrySpec.model_validate(order.spec).endpoints}
 
@@ -138,7 +138,10 @@ def _service(order: EntryOrder, seen: Seen) -> ChildState:
 
 
 def _type_before_first_endpoint(order: EntryOrder, seen: Seen) -> ChildState:
-    """Searches for the type again before the first endpoint. The state is READY if no other service has it."""
+    """Checks once more, before the first endpoint is created, that no other service has the order's service type.
+
+    The state is READY if none has it, and also if no such check is due.
+    """
     entry = order.entry
     service = entry.own(entry.service, seen)
     if order.exclusive is None or service is None or endpoints.managed_endpoints(entry.children, seen):

@@ -99,6 +99,7 @@ def decide_unused(type_: ServiceType, own_id: str, seen: Seen) -> ChildState:
         name for name, live in running.items() if not as_declared(live, searches[name]) or has_lost_resource(live)
     ]
     if outdated:
+        # These began before the order had its service, or their match was deleted. K-ORC never repeats a search.
         deletions = tuple(write(Act.DELETE, searches[name]) for name in outdated)
         return ChildState(phase=Phase.PROBING, message=f"{message}.", writes=deletions)
 
@@ -126,7 +127,10 @@ def _first_foreign(bodies: Sequence[Body], children: Manifests, seen: Seen) -> C
 
 
 def _has_expected_result(type_: ServiceType, name: str, search: Child, own_id: str) -> bool:
-    """True once the search for `name` has found the order's own service if it should, and otherwise nothing."""
+    """True once the search for the type `name` has the result that shows no foreign service.
+
+    A search for the type of the order's existing service must have found a service. Any other must have found nothing.
+    """
     if own_id and name == type_.declared:
         return bool(search.status.id)
     return korc.pending_external(search)

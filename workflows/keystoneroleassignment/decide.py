@@ -185,7 +185,10 @@ def _imports_another_role(role: str, children: Manifests, seen: Seen) -> bool:
 
 
 def _remove_leftovers(children: Manifests, unknown_children: Sequence[Child], seen: Seen) -> Decision:
-    """Removes the children of an earlier order of this name. Children unknown to this kind stay if they can."""
+    """Removes the children that an earlier order of this name has left, and returns the False condition meanwhile.
+
+    `unknown_children`, which this kind would never create, stay unless they refer to a child that is removed.
+    """
     own_names = {children.name(suffix) for suffix in _SUFFIXES.values()}
     kept = unknown.names_to_keep(unknown_children, must_go=lambda name: name in own_names)
     removing = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: name in kept)
@@ -197,9 +200,10 @@ def _remove_leftovers(children: Manifests, unknown_children: Sequence[Child], se
 
 
 def granted_by_another(inputs: StepInput, references: References) -> bool:
-    """True if another order, which is not being deleted, has granted the same role.
+    """True if another order, which is not being deleted, has granted the same role. The teardown must then leave it.
 
-    Creation times have whole seconds, so an order that has granted its role can become the duplicate of a later one.
+    Duplicates are refused, yet two orders can have granted one role. Creation times have whole seconds and the name
+    breaks a tie, so an order that has granted its role can lose against one that was created just after it.
     """
     for order in membership.granted(_same_role(inputs, references)):
         meta = order["metadata"]

@@ -66,7 +66,11 @@ def imports_another(group: Group, children: Manifests, seen: Seen) -> bool:
 
 
 def _as_named(state: ChildState, name: str, described: str) -> ChildState:
-    """Explains an import that has found nothing, and refuses one that has found another name."""
+    """Checks the `state` of the import of a group or domain against the ordered `name`. Returns the state to report.
+
+    If the import has found nothing, the state gets a clearer message. If the name that it has found differs from `name`
+    in more than case, the state becomes a collision.
+    """
     if state.child is None or state.writes:
         return state
     if korc.pending_external(state.child):

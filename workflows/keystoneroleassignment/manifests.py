@@ -34,7 +34,7 @@ def group(children: Manifests, named: Group) -> Body:
 
 
 def assignment(children: Manifests, membership: Membership | GroupMembership) -> Body:
-    """Returns the RoleAssignment. It has a `roleRef` for the `roleID` of `joined`, and likewise for the others."""
+    """Returns the manifest of the RoleAssignment, which refers to the role, the user or group, and the project."""
     references = joined(children, membership)
     resource = {f"{field.removesuffix('ID')}Ref": body["metadata"]["name"] for field, body in references.items()}
     return managed(children, KORC_ROLE_ASSIGNMENT, "assignment", resource)

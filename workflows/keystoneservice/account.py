@@ -72,7 +72,8 @@ def names_admin(order: ServiceOrder, account: Account) -> bool:
 def admin_refusal(order: ServiceOrder, account: Account, *, may_own: bool) -> Decision:
     """Refuses an account that names the plane's admin.
 
-    may_own  the order has a managed User already, or that could not be read
+    may_own  True if the order has a managed User, or if it is unknown whether it has. The message then warns that
+             deleting the order would delete the admin
     """
     plane = order.plane
     name = account.effective_user(order.ref.name)
@@ -130,7 +131,10 @@ def decide_account(
 
 
 def _with_domain_in_use(order: ServiceOrder, account: Account, seen: Seen) -> ServiceOrder:
-    """Keeps user and project with the K-ORC Domain that they refer to, even if the plane's admin domain is renamed."""
+    """Returns `order`, changed so that its manifests keep the K-ORC Domain that the existing User or Project refers to.
+
+    K-ORC never changes a reference, but the manifests would name another Domain if the plane's admin domain is renamed.
+    """
     in_use = identity.domain_in_use(order, seen)
     if in_use in ("", manifests.domain_handle(order, account)):
         return order
@@ -280,7 +284,11 @@ def _blocked(order: ServiceOrder, states: _States, password: WantedPassword, now
 
 
 def _first_blocker(chain: list[ChildState]) -> ChildState | None:
-    """Returns the first refusal, collision or probe. Without one, it returns the first failure, or the first wait."""
+    """Returns the state in `chain` that the condition reports, or None if all are ready.
+
+    A refusal, a collision or a running probe comes before a failure, and a failure before a wait. Among equals, the
+    first in the chain is returned.
+    """
     for phases in (_MAYBE_FOREIGN, (Phase.FAILED,), (Phase.WAITING,)):
         for state in chain:
             if state.phase in phases:
@@ -363,7 +371,10 @@ def _last_rotation(order: ServiceOrder, generation: int, old: AccountStatus, see
 
 
 def _credential_status(order: ServiceOrder, old: AccountStatus, seen: Seen) -> CredentialStatus | None:
-    """Returns `applicationCredential`, which has to be present for the credential's step to remove what is left."""
+    """Returns the value for `status.account.applicationCredential`: the old one, an empty one, or None.
+
+    The step that removes leftover credentials runs only while this field exists. So an empty value replaces a lost one.
+    """
     if old.application_credential:
         return old.application_credential
     # K-ORC's login Secret stays until the last application credential is gone, so it makes up for a lost status.

@@ -21,14 +21,14 @@ class BlockCondition:
     waiting: str
 
     def while_sweeping(self, sweep: Removing) -> Decision | None:
-        """Returns the wait for the removal of children that the spec no longer declares. None if there are none."""
+        """Returns the False condition while children that the spec no longer declares are being removed, or None."""
         if not sweep.left:
             return None
         message = f"{len(sweep.left)} children that are not declared any more are being removed: {sweep.left[0]}"
         return self._wait(message, sweep)
 
     def while_replacing(self, sweep: Removing, former: str, status: dict[str, Any]) -> Decision:
-        """Returns the wait for the removal of the children that the block has made under other names.
+        """Returns the False condition while the children of an earlier spec, which had other names, are removed.
 
         former  names those children in the message
         status  the block's status meanwhile

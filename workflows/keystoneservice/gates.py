@@ -42,10 +42,11 @@ _GATED = frozenset({gates.CONTROL_PLANE_NOT_FOUND, gates.WAITING_FOR_ADMIN_CREDE
 
 
 def was_swept(status: dict[str, Any], generation: int, block: str) -> bool:
-    """True if a reconciliation of this `metadata.generation` has found no undeclared children of the block.
+    """True if the status proves that the spec of this `generation` declares all remaining children of the block.
 
-    A True condition proves that, unless a gate has set it: a gate reports an undeclared block as True without reading
-    its children. The other block's reason reveals that case.
+    The block's condition proves that by being True at this generation, with one exception. While a gate stops the
+    order, it reports an undeclared block as True without reading any children. So the result is False if any condition
+    has a gate's reason.
     """
     conditions = status.get("conditions") or []
     if any(condition.get("reason") in _GATED for condition in conditions):

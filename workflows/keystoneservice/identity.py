@@ -37,8 +37,8 @@ _WITH_DOMAIN = ("domain", *_WITH_PROJECT)
 class FormerIdentity:
     """The children to remove before the block can be made as declared. Both fields are empty if there are none.
 
-    names        of those children
-    description  for the condition's message, such as `project 'old', user 'nova'`
+    names        the names of those children
+    description  names their resources in the condition's message, such as `project 'old', user 'nova'`
     """
 
     names: frozenset[str] = frozenset()
@@ -47,18 +47,20 @@ class FormerIdentity:
 
 @dataclass(frozen=True, kw_only=True)
 class _Claimed:
-    """Which names the order has claimed.
+    """What the order's claims show about a child whose name differs from the spec.
 
-    live      it has claimed a name that one of the block's children has now, so it has made that child
-    declared  the kinds whose name in the spec it has claimed. If such a child has another name, it was edited
+    holds_present_name   True if the order has claimed a name that one of the block's children has now. The order
+                         has then made that child itself, for an earlier spec
+    kinds_named_in_spec  the kinds, such as User, for which the order has claimed the name in the spec. A child of
+                         such a kind was made for this spec, so another name is an edit by hand
     """
 
-    live: bool
-    declared: Collection[Kind]
+    holds_present_name: bool
+    kinds_named_in_spec: Collection[Kind]
 
 
-_BY_NAMES_ALONE = _Claimed(live=True, declared=())
-"""With this, every child that has another name than the spec counts as a former one."""
+_AS_IF_NEVER_EDITED = _Claimed(holds_present_name=True, kinds_named_in_spec=())
+"""Stands in for the real claims, so that every child whose name differs from the spec counts as a former one."""
 
 
 def former_identity(
@@ -71,21 +73,27 @@ def former_identity(
     if block is None:
         return FormerIdentity()
     claimed = _Claimed(
-        live=not claims.isdisjoint(_live_claims(order, block, seen)),
-        declared=_declared_and_claimed(order, block, claims),
+        holds_present_name=not claims.isdisjoint(_live_claims(order, block, seen)),
+        kinds_named_in_spec=_declared_and_claimed(order, block, claims),
     )
     return _former(order, block, claimed, seen)
 
 
 def may_have_former_identity(order: ServiceOrder, block: Catalog | Account | None, seen: Seen) -> bool:
-    """True if a child differs from the spec in a name. Only then does the step have to read `deciding_claims`."""
+    """True if a child's name differs from the spec, so that the child may have been made for an earlier spec.
+
+    Only then does the step have to read the Leases that `deciding_claims` names.
+    """
     if block is None:
         return False
-    return bool(_former(order, block, _BY_NAMES_ALONE, seen).names)
+    return bool(_former(order, block, _AS_IF_NEVER_EDITED, seen).names)
 
 
 def deciding_claims(order: ServiceOrder, block: Catalog | Account | None, seen: Seen) -> tuple[str, ...]:
-    """Returns the names of the claims for the block as the spec has it, and as its children have it now."""
+    """Returns the names of the Leases that `former_identity` needs.
+
+    They are the claims on the names in the spec, and those on the names that the children have now.
+    """
     if block is None:
         return ()
     if isinstance(block, Catalog):
@@ -138,9 +146,9 @@ def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, se
     live = _identifying_fields(service)
     if live.get("type") == catalog.service_type and live.get("name") == catalog.effective_name(order.ref.name):
         return FormerIdentity()
-    if "name" in live and not claimed.live:
+    if "name" in live and not claimed.holds_present_name:
         return FormerIdentity()  # it was edited, or comes from CobaltCore
-    if "name" not in live and KORC_SERVICE in claimed.declared:
+    if "name" not in live and KORC_SERVICE in claimed.kinds_named_in_spec:
         return FormerIdentity()  # it is about to get the declared name
     description = f"service {live.get('name', '')!r} of type {live.get('type')!r}"
     return FormerIdentity(_names(order, _WITH_SERVICE, seen), description)
@@ -149,14 +157,16 @@ def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, se
 def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, seen: Seen) -> FormerIdentity:
     """Returns the account's children that were made for another domain, project or user than the spec has now.
 
-    A User refers to its Project, and both refer to their Domain. So each is removed with the one that it refers to.
+    A User refers to its Project, and both refer to their Domain. So a former domain takes project and user with it, and
+    a former project takes the user.
     """
     project = order.children.own(KORC_PROJECT, "project", seen)
     user = order.children.own(KORC_USER, "user", seen)
 
-    # A claim names a user or project in one domain. So the domain can only have changed if the order has claimed a
-    # child's present name, and none of the names in the spec.
-    if claimed.live and not claimed.declared:
+    # A claim covers a name in one domain. After a change of the domain, the order therefore still holds the claim for
+    # an existing child, and has no claim for the user or the project in the spec. In any other case, a child in another
+    # domain was edited or comes from CobaltCore, and must not be removed for that.
+    if claimed.holds_present_name and not claimed.kinds_named_in_spec:
         domain = _describe_former_domain(order, account, seen)
         if domain:
             return FormerIdentity(_names(order, _WITH_DOMAIN, seen), ", ".join([domain, *_describe(project, user)]))
@@ -181,7 +191,7 @@ def _describe_former_domain(order: ServiceOrder, account: Account, seen: Seen) -
         return "the domain of an import of its own" if uses_own_import else ""
 
     own_import = order.children.own(KORC_DOMAIN, "domain", seen)
-    if own_import is not None and _is_former(own_import, manifests.domain_import(order, account), _BY_NAMES_ALONE):
+    if own_import is not None and _is_former(own_import, manifests.domain_import(order, account), _AS_IF_NEVER_EDITED):
         return _describe(own_import)[0]  # the spec has moved from one named domain to another
     if domain_in_use(order, seen) == plane.domain_handle and account.domain_name != plane.admin_domain:
         return f"domain {plane.admin_domain!r}"  # the spec has moved from the admin domain to another
@@ -189,10 +199,13 @@ def _describe_former_domain(order: ServiceOrder, account: Account, seen: Seen) -
 
 
 def _is_former(live: Child, wanted: Body, claimed: _Claimed) -> bool:
-    """True if the child stands for another resource in Keystone than the manifest `wanted` does."""
+    """True if the child `live` was made for an earlier spec, so that it has to be removed before `wanted` is created.
+
+    It is False for a child that matches `wanted`, and for one that was only edited and is corrected in place.
+    """
     if live.spec.get("managementPolicy", "managed") != wanted["spec"]["managementPolicy"]:
         return True  # `project.create` has changed
-    if live.kind in claimed.declared:
+    if live.kind in claimed.kinds_named_in_spec:
         return False  # the order has claimed the name in the spec, so another name is an edit, which is corrected
     name = _name(live)
     wanted_key = keystone_name_key(resource_of(wanted["spec"])["name"])
@@ -205,7 +218,7 @@ def _is_former(live: Child, wanted: Body, claimed: _Claimed) -> bool:
         return bool(live.status.id) and keystone_name_key(name_in_keystone) != wanted_key
     if not name:
         return True  # it still has a placeholder or no name, and the order has not claimed the name in the spec for it
-    return claimed.live  # without that claim, the child was edited or comes from CobaltCore
+    return claimed.holds_present_name  # without that claim, the child was edited or comes from CobaltCore
 
 
 def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims: frozenset[str]) -> list[Kind]:
@@ -221,7 +234,7 @@ def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims:
 
 
 def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Seen) -> tuple[str, ...]:
-    """Returns the names of the claims that would cover the block's service, or user and project, as they are now."""
+    """Returns the names of the claims on the names that the block's existing service, or user and project, have now."""
     if isinstance(block, Account):
         domain = _live_domain(order, seen)
         children = _user_and_project(order, seen)

@@ -20,7 +20,10 @@ DEFERRED = "c5c3.io/deferred-metadata"
 
 
 def is_metadata_deferred(order: ServiceOrder, seen: Seen) -> bool:
-    """True if an earlier release has made the delivery, and the order's labels and annotations are unchanged since."""
+    """True if the ExternalSecret may still go without the order's labels and annotations.
+
+    That is so if an earlier release has made the delivery, and the order's labels and annotations are unchanged since.
+    """
     source = seen.of(delivery.source_secret(order))
     digest = order.inherited.digest
     if source is None or not digest:
@@ -39,9 +42,9 @@ def with_deferral_recorded(source: Body, order: ServiceOrder, seen: Seen) -> Bod
 
 
 def outcome_without_activity(step: Step, order: OrderSeen) -> Outcome | None:
-    """Returns the outcome of a step for which earlier releases ran no activity. None for any other step.
+    """Returns the outcome of a step that earlier releases skipped, so that their histories replay. None for any other.
 
-    They skipped the steps of a block that the spec does not declare, once its children were gone.
+    They ran no activity for a block that the spec does not declare, once that block's children were gone.
     """
     outcome = step.condition.undeclared(order.spec)
     if outcome is None:

@@ -165,7 +165,10 @@ def _describe_stale(consumer: Child | None, stale_keys: list[str]) -> str:
 
 
 def _push_again(pushed: Child, external: Child | None, consumer: Child | None, now: datetime) -> tuple[Write, ...]:
-    """Repeats the push, and with it the fetch, if a fetch has returned old content. Either may have read a cache."""
+    """Returns the annotation that repeats the push if the consumer Secret is still out of date after a fetch.
+
+    The push or the fetch may have read an old value from a cache. A new push causes a new fetch, so both are repeated.
+    """
     if external is None or consumer is None or not external.status.refresh_time:
         return ()
     # External Secrets copies the annotations to the Secret, which shows that the requested fetch has happened.

@@ -93,9 +93,10 @@ def series(order: ServiceOrder, account: Account, status: AccountStatus) -> Seri
 
 
 def live_credential(spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
-    """Tells `rotate` which password or application credential the account delivers.
+    """Returns the password or application credential that the account delivers now, for the command `rotate`.
 
-    The result has an id too, because generations begin again with a new account, or with another `credentialType`.
+    The result has an id besides the generation, because generations begin again with a new account, or after a change
+    of `credentialType`.
     """
     account = AccountStatus.model_validate(status.get("account") or {})
     if _declares_credentials(spec):

@@ -53,7 +53,10 @@ _GENERATIONS = (STEM, CREDENTIAL, VALUE, LOGIN)
 
 
 def keeps(order: OrderRef, spec: KeystoneServiceSpec) -> Callable[[str], bool]:
-    """Selects the children that stay, by name. The account's steps delete superseded generations themselves."""
+    """Returns a predicate on a child's name: True if the child stays, and False if the spec no longer declares it.
+
+    All generations of a declared account's passwords and credentials stay, because its steps delete the old ones.
+    """
     names = declared(order, spec)
     start = prefix(order)
     generations = _GENERATIONS if spec.account is not None else ()
@@ -64,11 +67,13 @@ def keeps(order: OrderRef, spec: KeystoneServiceSpec) -> Callable[[str], bool]:
 def unknown_to_keep(
     marks: Marks, seen: Seen, declares: Callable[[str], bool], replaced: Collection[str]
 ) -> frozenset[str]:
-    """Returns the names of the children that another operator made for the order, and of the imports they need.
+    """Returns the names of the children to keep although c5c3-orders would not make them, and of the imports they need.
 
-    Such a child goes only with a user, project or service that the spec no longer declares.
+    A newer CobaltCore has made them for this order. Such a child is removed only together with a user, project or
+    service that it refers to.
 
-    replaced  the names of the children of a former identity
+    declares  the result of `keeps`
+    replaced  the names of the children that were made for an earlier spec, and are being removed
     """
     unknown = unserved.children(marks, seen)
     if not unknown:
@@ -86,7 +91,11 @@ def unknown_to_keep(
 def without_replaced_endpoints(
     declares: Callable[[str], bool], order: ServiceOrder, catalog: Catalog, seen: Seen
 ) -> Callable[[str], bool]:
-    """Narrows the result of `keeps`. An endpoint has a child with and one without a region, and the unused one goes."""
+    """Returns the predicate `declares` from `keeps`, changed so that it is False for an endpoint's unused child.
+
+    An endpoint can have one child with a region and one without. `declares` keeps both, but only one is needed for
+    long.
+    """
     needed = kept_endpoints(entry(order, catalog), seen)
     replaced = _endpoint_names(order.ref, catalog) - needed
     return lambda name: name in needed or (declares(name) and name not in replaced)
@@ -100,10 +109,11 @@ def _endpoint_names(order: OrderRef, catalog: Catalog) -> set[str]:
 
 
 def declared(order: OrderRef, spec: KeystoneServiceSpec) -> frozenset[str]:
-    """The names of all declared children. Probes are included, because `probing` decides when to delete them.
+    """Returns the names of all children that the spec declares.
 
-    An account that names its domain keeps its own import even if the plane's import would now fit, because K-ORC never
-    changes the references of user and project.
+    Probes are included, because `probing` decides when to delete them. If the account names a domain, the order's own
+    import of it is included even if it is the plane's admin domain. User and project may refer to that import, and
+    K-ORC never changes a reference.
     """
     start = prefix(order)
     names: set[str] = set()

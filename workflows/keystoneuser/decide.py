@@ -115,6 +115,7 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
 
     status = _status(order, live, seen)
     if live is not None and passwords.keeps_refusing(children, live, seen) and not adoption.declares_disabled(live):
+        # This has a reason of its own, because the old password still works and other orders can go on using it.
         decision = _rotation_refused(live, status)
     elif blocker := blocking([secret, user, applied]):
         decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)

@@ -40,10 +40,10 @@ class Delay:
 
 
 class Wanted(NamedTuple):
-    """The generation that the User is to have.
+    """The generation of its password that the User is to have.
 
-    lowest  the generation that it gets in any case
-    is_due  the schedule asks for the one after that, if no `Delay` prevents it
+    lowest  the generation that the User gets in any case
+    is_due  True if the schedule asks for generation `lowest + 1`, which the User gets unless a `Delay` prevents it
     """
 
     lowest: int
@@ -53,7 +53,7 @@ class Wanted(NamedTuple):
 def wanted_generation(
     children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, delivered: Body, seen: Seen
 ) -> Wanted:
-    """Compares the User's generation with the spec, with a request of `rotate`, and with the schedule."""
+    """Returns the generation that the password is to have, from the spec, a request of `rotate`, and the schedule."""
     user = children.own(KORC_USER, "user", seen)
     if user is None:  # a User that is made again continues the count
         return Wanted(max(spec.password_generation, status.password_generation or 1))
@@ -98,7 +98,11 @@ def _until_delivered(verdict: Verdict) -> Delay:
 
 
 def _until_pushed_again(delivery: Delivery, user: Child, seen: Seen) -> Delay | None:
-    """Waits for a fresh push of the current password, because the PushSecret's `Ready` may predate an outage."""
+    """Delays the rotation until the current password has been pushed to OpenBao once more. Returns None after that.
+
+    This shows that OpenBao could take the next password. The PushSecret's `Ready` does not, as it may predate an
+    outage.
+    """
     push = delivery.push()
     pushed = seen.of(push)
     if not delivery.backs_up or pushed is None:
@@ -130,6 +134,9 @@ def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Seen) -
 
 
 def live_password(_spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
-    """Tells `rotate` which password Keystone holds. All earlier ones have ended, because Keystone holds only one."""
+    """Returns the password that Keystone holds now, for the command `rotate`.
+
+    All earlier generations count as revoked, because Keystone holds only one password for a user.
+    """
     generation = status.get("passwordGeneration") or 0
     return LiveCredential(generation=generation, revoked=generation - 1, caveat=passwords.SURVIVORS)

@@ -83,7 +83,10 @@ class TenantOrder:
 
     @property
     def complete(self) -> bool:
-        """True if the order has all that its spec asks for. A paused order can, although it is never Ready."""
+        """True if all of the order's conditions except `Ready` are True for its current spec.
+
+        `Ready` is ignored because a paused order is never Ready, even if it has everything that it ordered.
+        """
         conditions = self.own_conditions
         if not conditions or self.unmet_condition is not None:
             return False
@@ -120,9 +123,10 @@ def begun(lockout: Lockout, now: datetime) -> Report:
 
 
 def intact(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
-    """Returns the versions of the paused orders that were complete when the lockout began.
+    """Returns the versions (uid and generation) of the paused orders that were complete when the lockout began.
 
-    An undo restores these despite their pause. They are recorded now, because the lockout replaces their status.
+    An undo restores these orders despite their pause. The result is stored on the Lease, because the lockout overwrites
+    the conditions that show it.
     """
     if lockout.undo:
         return lockout.intact
@@ -131,7 +135,10 @@ def intact(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
 
 
 def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
-    """Returns the faults that orders had before the lockout. An undo does not wait for these to end."""
+    """Returns the `fault_key` of each order that was not complete before the lockout.
+
+    An undo does not wait for such an order to become Ready if it reports the same reason again.
+    """
     if lockout.unready is not None:
         return lockout.unready  # only the first pass sees the status from before the lockout
     faults = sorted(order.fault_key for order in tenant.orders if not order.complete and not order.reports_lockout)
@@ -163,6 +170,7 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
     if tenant.unread:
         orders.append(_of_cluster(f"they replace their credentials once their cluster is reached: {tenant.unread}"))
     if _age(report, now) > RESTORED_SECONDS:
+        # The undo has to end, so the orders that are still not Ready are reported with their cause and given up.
         orders = [entry.model_copy(update={"final": not entry.done}) for entry in orders]
     phase = LockoutPhase.RESTORING if any(entry.pending for entry in orders) else LockoutPhase.RESTORED
     return _entering(report, phase, now).listing([*entries, *orders])
@@ -193,7 +201,11 @@ def pause(report: Report, now: datetime) -> float | None:
 
 
 def _not_yet_stopped(tenant: Tenant, waited: float) -> list[Access]:
-    """Returns an entry for each order that may still have a step running. A frozen order has none."""
+    """Returns a report entry for each order that has not reported the lockout yet, and so may still be writing.
+
+    Frozen orders are left out, because they run no steps. `waited` is the age of the phase in seconds. After
+    `REFUSED_SECONDS`, the entries are no longer pending.
+    """
     is_late = waited > REFUSED_SECONDS
     if tenant.unread:
         # No step begins to write unless it has read its order, so the wait is enough.

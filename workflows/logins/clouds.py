@@ -65,12 +65,15 @@ def credential_login(cloud: Cloud, id_: str, secret: str) -> dict[str, str]:
 
 
 def login_by_id(cloud: Cloud, user_id: str, password: str, project_id: str) -> str:
-    """Returns a `clouds.yaml` with ids. It survives a rename, and changes when user or project is made again."""
+    """Returns a `clouds.yaml` that names user and project by their ids.
+
+    Unlike one with names, it still works after a rename, and its text changes when user or project is made again.
+    """
     return login(cloud, {"user_id": user_id, "password": password, "project_id": project_id})[DOCUMENT]
 
 
 def login(cloud: Cloud, auth: Mapping[str, str]) -> dict[str, str]:
-    """Returns the values of a Secret: each field of `auth`, Keystone's URL, the region, and all as a `clouds.yaml`."""
+    """Returns a Secret's values: `auth_url`, `region_name`, each field of `auth`, and a `clouds.yaml` with them."""
     auth = {"auth_url": cloud.auth_url, **auth}
     interface = cloud.interface
     if interface not in ("public", "internal", "admin"):  # a plane that has bypassed admission can contain any text

@@ -31,7 +31,11 @@ class Reporting:
 
 
 def blocker(generations: Generations, state: ChildState, removing: Removing) -> ChildState | None:
-    """Returns the state that makes the condition False, or None. `state` is that of the wanted generation."""
+    """Returns the state to report if the credentials' condition is False, or None if it is True.
+
+    `state` is that of the wanted generation. While the live generation works, a successor that is merely waiting leaves
+    the condition True until `_rotation_deadline`.
+    """
     live = generations.live
     if not live or state.phase in (Phase.REFUSED, Phase.FAILED):
         return state
@@ -138,8 +142,8 @@ def _revocation_deadline(generations: Generations) -> datetime | None:
 def _rotation_deadline(generations: Generations) -> datetime | None:
     """Returns the time from which an unfinished rotation makes the condition False, or None if it never does.
 
-    That is a few minutes after Keystone began to refuse the successor, or after the last moment at which clients could
-    still have had a whole grace period.
+    If Keystone refuses the successor, that is `REFUSAL_PATIENCE` after the successor was created. Otherwise that time
+    is counted from one grace period before the live credential expires, when clients begin to lose time to switch.
     """
     status = generations.status
     is_rotating = generations.wanted != generations.live

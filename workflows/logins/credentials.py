@@ -1,4 +1,9 @@
-"""Decides on the writes for an order's application credentials. `generations` has the rules."""
+"""Decides on the writes for an order's application credentials. `generations` has the rules.
+
+While `Series.creation_blocker` is set, no new credential may be made, and a live one keeps working. That takes three
+measures: `_decide_successor` creates no child, the user's login is withdrawn so that K-ORC cannot finish a child that
+exists, and `_condition` reports the blocker. `decide_credentials` does all three for an order without a credential.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +36,7 @@ _NUMBERED = re.compile(f"({CREDENTIAL}|{VALUE})([0-9]+)((-[a-z]+)?-probe)?")
 
 
 def generation_in(suffix: str) -> int:
-    """Returns the generation in a child's suffix: 3 for `secret-v3` or `credential-v3-probe`, 0 for `login`."""
+    """Returns the generation in a child's suffix: 3 for `secret-v3` or `credential-v3-probe`, 0 for `user`."""
     match = _NUMBERED.fullmatch(suffix)
     return int(match[2]) if match else 0
 
@@ -48,7 +53,8 @@ def decide_credentials(
     """
     generations = Generations(series, status, seen).recovered()
     if series.creation_blocker and not generations.live:
-        # The order has no credential and may get none. Without the login, K-ORC cannot finish one that it has begun.
+        # The order has no credential and may get none, so there is nothing else to decide. The login is withdrawn in
+        # order to stop K-ORC from finishing a first credential whose child exists already.
         writes = withdraw(series.children, seen)
         return Decision(verdict=series.creation_blocker, writes=writes, fields=_fields(generations))
     login_state = _decide_login(generations, login)
@@ -87,7 +93,8 @@ def _condition(
     """Returns the order's condition, without writes. `state` is that of generation `wanted`."""
     series = generations.terms
     if series.creation_blocker and wanted != generations.live:
-        # As long as no rotation is needed, the blocker is only a remark in the True condition.
+        # The blocker makes the condition False only now that it prevents a rotation. Before that, the live credential
+        # is all that the order needs, and the blocker is a remark in the True condition.
         return Decision(verdict=series.creation_blocker)
     if blocker := condition.blocker(generations, state, removing):
         return blocked(reporting.type, series.children.plane, blocker, reporting.reasons)
@@ -115,7 +122,7 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
 def decide_revocations(children: Manifests, login: Login | None, deleted: datetime | None, seen: Seen) -> Removing:
     """Revokes all credentials of an order that is deleted or locked out.
 
-    login    the user's, with which K-ORC revokes them. With None, the plane's admin does that
+    login    the user's password login, with which K-ORC revokes them. With None, the plane's admin revokes them
     deleted  when the order was deleted
     """
 
@@ -127,12 +134,14 @@ def decide_revocations(children: Manifests, login: Login | None, deleted: dateti
         return removing
 
     if login is None or children.own(SECRET, LOGIN, seen) is None:
+        # The plane's admin has to revoke. The user's login is withdrawn so that K-ORC does not try it first.
         login_state = ChildState(phase=Phase.WAITING, writes=withdraw(children, seen, revoking=True))
     else:
         login_state = decide_login(login, seen, needed_since=deleted, revoking=True)
     if login_state.phase is Phase.FAILED:
         removing = replace(removing, left=(*removing.left, f"the user's login. {login_state.message}"))
     if login_state.writes or login_state.ready:
+        # The login's writes come first, so that each deletion meets the Secret in its intended state.
         return replace(removing, writes=(*login_state.writes, *removing.writes))
 
     # The user's login cannot be used. K-ORC needs one even to set its finalizer on a restored child, so the children
@@ -149,7 +158,8 @@ def _decide_login(generations: Generations, login: Login) -> ChildState:
     series = generations.terms
     wanted = generations.wanted
     if series.creation_blocker and wanted != generations.live:
-        # Without the login, K-ORC cannot finish a successor whose child exists already.
+        # A rotation is needed but forbidden. The login is withdrawn in order to stop K-ORC from finishing a successor
+        # whose child exists already.
         return ChildState(phase=Phase.WAITING, writes=withdraw(series.children, generations.seen))
     revoking = bool(_decide_removal(generations, wanted).left)
     needed_since = generations.wanted_since or condition.revoking_since(generations)
@@ -157,7 +167,10 @@ def _decide_login(generations: Generations, login: Login) -> ChildState:
 
 
 def _decide_successor(generations: Generations, number: int, login_state: ChildState) -> ChildState:
-    """Makes a generation: first its Secret, then its credential. Neither is written again."""
+    """Returns the state of the new generation `number`, with the next write: first its Secret, then its credential.
+
+    Both are only created, and never updated.
+    """
     series = generations.terms
     seen = generations.seen
     secret = series.secret(number, generations.leftovers)
@@ -171,7 +184,8 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
     if number in generations.credentials:
         return _existing_successor(generations, number, login_state)
     if series.creation_blocker:
-        return ChildState(phase=Phase.WAITING)  # nothing is created, and the condition has the blocker's message
+        # This keeps the successor's Secret and child from being created. `_condition` supplies the message.
+        return ChildState(phase=Phase.WAITING)
     being_revoked = [revocation.name for revocation in revocations(series.children.marks, seen)]
     if credential["metadata"]["name"] in being_revoked:  # that revocation would delete the new credential too
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is made again once it is revoked.")

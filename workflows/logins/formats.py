@@ -38,7 +38,7 @@ def additional(cloud: Cloud, login: Mapping[str, str], block: LoginSecretSpec | 
 
 
 def describe_unreadable(values: Mapping[str, str]) -> str:
-    """Says why clients would misread the `cloud.conf` among these values of a Secret. Empty if they would not."""
+    """Returns why clients would misread the `cloud.conf` among these values of a Secret, or an empty string."""
     # gcfg has no escape for a carriage return. It refuses the file for `\r`, and silently drops the bare character.
     lines = values.get(CONF, "").split("\n")
     options = [line.partition(" = ")[0] for line in lines if "\r" in line]
@@ -51,7 +51,7 @@ def describe_unreadable(values: Mapping[str, str]) -> str:
 
 
 def is_additional_key(key: str) -> bool:
-    """True for a key of `additional`. The login in `clouds.yaml` is current even if such a key is not."""
+    """True for a key that `additional` adds to a Secret: the CA certificate, `cloud.conf` or an `OS_*` variable."""
     return key == CACERT or is_format_key(key)
 
 

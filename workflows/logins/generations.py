@@ -118,7 +118,7 @@ class Series(Terms):
 
 @dataclass(frozen=True)
 class Generations(Overlap):
-    """Answers the questions of `Overlap` for application credentials, from what K-ORC reports."""
+    """Applies the rotation rules of `Overlap` to application credentials, whose state it reads from K-ORC."""
 
     kind = KORC_APPLICATION_CREDENTIAL
     id_key = CREDENTIAL_ID
@@ -157,7 +157,10 @@ class Generations(Overlap):
 
     @property
     def highest_restored(self) -> int:
-        """Returns the highest generation that comes from a backup, or whose name an earlier one has in Keystone."""
+        """Returns the highest generation that a restore has used up, or 0. A new generation needs a higher number.
+
+        A generation is used up if its child comes from a backup, or if Keystone already has a credential of its name.
+        """
         numbers = [number for number in self.credentials if self._is_name_taken(number) or self._is_from_backup(number)]
         return max(numbers, default=0)
 
@@ -172,7 +175,7 @@ class Generations(Overlap):
 
     @property
     def due(self) -> bool:
-        """True if the user has got a role that the live credential lacks, or if `Overlap.due` is."""
+        """True if a rotation is due, by the rules of `Overlap.due` or because the live credential lacks a new role."""
         has_new_role = bool(self.terms.roles - self._live_roles)
         if has_new_role and not self.terms.role_is_pending:
             return True
@@ -199,6 +202,7 @@ class Generations(Overlap):
     def kept(self, wanted: int) -> set[int]:
         kept = super().kept(wanted) - set(self.with_origin(Origin.RECREATED))
         if wanted > self.live:
+            # Clients may be using a restored credential, so it stays until K-ORC has looked for it in Keystone.
             kept.update(self.with_origin(Origin.UNCHECKED))
             # Without its child, a number whose name is taken would be wanted again before a higher one is live.
             kept.update(number for number in self.credentials if number > self.live and self._is_name_taken(number))
@@ -246,6 +250,7 @@ class Generations(Overlap):
         if not self._is_from_backup(number):
             return Origin.THIS_ORDER
         if id_ := self.id_of(number):
+            # Clients have the id of a credential that K-ORC has found again. Any other id is that of a new one.
             was_delivered = id_ in (self.status.id, self.status.previous_id) or self.is_delivered(number)
             return Origin.RESTORED if was_delivered else Origin.RECREATED
 

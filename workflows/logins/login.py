@@ -68,14 +68,19 @@ class Login:
         return self.children.child(SECRET, LOGIN)
 
     def digest(self, document: str) -> str:
-        """Hashes the fingerprint of a `clouds.yaml` with the user's roles. A refusal holds until either changes."""
+        """Returns a hash of `document`, which is the fingerprint of a `clouds.yaml`, and of `grants`.
+
+        A refused login is recorded under this hash, so it is tried again once the document or the user's roles change.
+        """
         return fingerprint(f"{document}/{self.grants}".encode())[:16]
 
 
 def decide_login(
     login: Login, seen: Seen, *, needed_since: datetime | None = None, revoking: bool = False
 ) -> ChildState:
-    """Writes or empties the Secret. The state is ready if K-ORC may use it, even while the Secret is being deleted.
+    """Puts the user's login into its Secret, or takes it out while it is unsafe. READY means that K-ORC may use it.
+
+    A Secret that is being deleted can be READY too, because K-ORC still reads it.
 
     needed_since  when a new credential or a revocation began to wait for the login
     revoking      a credential is about to be deleted
@@ -90,11 +95,14 @@ def decide_login(
     senders = _senders(login.children, seen)
 
     if offered and any(korc.login_refused(child) for child in senders):
+        # The login is taken away at once, because K-ORC would repeat it until Keystone locks the user out.
         return _refused(login, "", _record_refusal(login, offered))
     if live is not None and not offered and live.metadata.annotations.get(REFUSED) == login.digest(wanted):
+        # Keystone has refused exactly this login before, so it is not offered again while the cause lasts.
         return _after_refusal(login, live, seen)
 
     if _waits_for_password(login, needed_since, seen.now):
+        # A login that K-ORC is not about to use can stay, because it cannot cause a refusal.
         may_be_sent = bool(senders) or revoking
         writes = (_emptied(login.secret),) if offered and may_be_sent else ()
         return ChildState(phase=Phase.WAITING, message="The user's password is replaced first.", writes=writes)
@@ -104,7 +112,10 @@ def decide_login(
 
 
 def withdraw(children: Manifests, seen: Seen, *, revoking: bool = False) -> tuple[Write, ...]:
-    """Removes `clouds.yaml` from the Secret if K-ORC is using it, or is about to for a revocation (`revoking`)."""
+    """Returns the patch that removes `clouds.yaml` from the login's Secret, so that K-ORC stops logging in as the user.
+
+    There is no patch unless K-ORC is using the login, or is about to use it to delete a credential (`revoking`).
+    """
     live = children.own(SECRET, LOGIN, seen)
     if live is None or DOCUMENT not in live.data:
         return ()
@@ -119,21 +130,23 @@ def is_refused(secret: Child | None) -> bool:
 
 
 def is_probed(secret: Child | None) -> bool:
-    """True while a refusal may be due to a disabled user or project. Two imports of them are kept meanwhile."""
+    """True if Keystone has refused the login in this Secret, and a disabled user or project may be the cause.
+
+    The imports of the user and of the project, which show that, are kept for as long as this is True.
+    """
     return secret is not None and is_refused(secret) and secret.metadata.annotations.get(CAUSE) != _PASSWORD
 
 
 def _senders(children: Manifests, seen: Seen) -> list[Child]:
-    """Returns the children for which K-ORC may be sending the login to Keystone, or reports that it was refused."""
+    """Returns the children that use the user's login, and on which K-ORC is at work or reports that it was refused."""
     secret_name = children.name(LOGIN)
     senders = []
     for child in seen.children.values():
         credentials_ref = child.spec.get("cloudCredentialsRef") or {}
         if credentials_ref.get("secretName") != secret_name:
             continue
-        misses_document = secret_name in korc.latest_message(
-            child
-        )  # K-ORC names the Secret only if it cannot read a login
+        # K-ORC names the Secret only if it cannot read a login from it.
+        misses_document = secret_name in korc.latest_message(child)
         is_at_work = not korc.idle(child) and not misses_document
         if is_at_work or korc.login_refused(child):
             senders.append(child)
@@ -141,7 +154,7 @@ def _senders(children: Manifests, seen: Seen) -> list[Child]:
 
 
 def _waits_for_password(login: Login, needed_since: datetime | None, now: datetime) -> bool:
-    """True if the password could end while K-ORC logs in with it."""
+    """True if the login must not be used now, because the user's password is being replaced or is about to be."""
     if login.password is PasswordState.DUE:
         # That rotation may itself wait for days, and must not hold the credentials up as long.
         return needed_since is None or now - needed_since < _PATIENCE
@@ -149,7 +162,12 @@ def _waits_for_password(login: Login, needed_since: datetime | None, now: dateti
 
 
 def _end_former_login(login: Login, senders: Sequence[Child], seen: Seen, *, is_offered: bool) -> ChildState:
-    """Waits until K-ORC misses the former document. Otherwise its refusal could be taken for that of the new one."""
+    """Takes an outdated `clouds.yaml` out of the Secret, and waits until K-ORC reports it missing on each of `senders`.
+
+    Only then is the new one written. Otherwise a refusal of the old login could be taken for one of the new login.
+
+    is_offered  the Secret still has the outdated `clouds.yaml`
+    """
     if is_offered:
         writes: tuple[Write, ...] = (_emptied(login.secret),)
     else:  # a child at which K-ORC has stopped keeps its old error until K-ORC tries again
@@ -175,7 +193,11 @@ def _record_refusal(login: Login, document: str) -> Write:
 
 
 def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
-    """Finds out whether the user or the project is disabled, and lifts the refusal once that has ended."""
+    """Returns the FAILED state of a refused login, with the writes that find and record the cause.
+
+    If the cause was a disabled user or project and both are enabled now, the record is removed, and the login is tried
+    again. Otherwise the password counts as the cause.
+    """
     recorded_cause = live.metadata.annotations.get(CAUSE, "")
     if recorded_cause == _PASSWORD:
         return _refused(login, recorded_cause)

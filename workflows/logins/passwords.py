@@ -62,7 +62,10 @@ def generation_of(user: Child) -> int:
 
 
 def subject_of(user: Child) -> str:
-    """Returns `<uid>/<generation>`, which ties a test of the delivery to the password that is to be replaced."""
+    """Returns `<uid of the User>/<generation>`, which identifies the User's current password.
+
+    The check that precedes a rotation (the preflight) is recorded under it, so that it counts for one rotation only.
+    """
     return f"{user.metadata.uid}/{generation_of(user)}"
 
 
@@ -77,7 +80,9 @@ def is_applied(children: Manifests, user: Child | None, number: int) -> bool:
 
 
 def is_unusable(children: Manifests, user: Child, delivered: Body, seen: Seen) -> bool:
-    """True if the applied password is lost, may never have been set, or is an earlier order's. A rotation mends that.
+    """True if the User's current password has to be replaced, because it cannot be delivered or trusted.
+
+    That is so if its Secret is lost, if K-ORC may never have set it in Keystone, or if an earlier order has made it.
 
     delivered  the Secret in the order's namespace
     """
@@ -96,9 +101,10 @@ def any_of_another_order(children: Manifests, seen: Seen) -> bool:
 
 
 def needs_secret(user: ChildState, live_user: Child | None, applied: ChildState) -> bool:
-    """True if the User is about to be written, or waits for its password. `decide_secret` applies only then.
+    """True if the caller has to run `decide_secret`: the User is about to be written, or waits for its password.
 
-    Once Keystone has the password, a lost Secret must not be made again, because it would hold another password.
+    At any other time a lost Secret must not be made again, because it would hold a password that Keystone does not
+    have.
     """
     return applies(user) or (live_user is not None and not applied.ready)
 
@@ -175,7 +181,11 @@ def keeps_refusing(children: Manifests, user: Child, seen: Seen) -> bool:
 def tidy_secrets(
     children: Manifests, number: int, user: ChildState, applied: ChildState, delivered: Body, seen: Seen
 ) -> tuple[Write, ...]:
-    """Deletes the Secrets of other generations, and records the order's uid on this one's, as soon as each is safe."""
+    """Returns the writes that delete all password Secrets but generation `number`, and record the order's uid on it.
+
+    The others are deleted once Keystone has this password, or while there is no User. The uid is recorded once the User
+    is ready too.
+    """
     writes: tuple[Write, ...] = ()
     if applied.ready or seen.of(children.child(KORC_USER, "user")) is None:
         writes += superseded(children, number, seen)
@@ -210,7 +220,10 @@ def _records_another_uid(live: Child, seen: Seen) -> bool:
 
 
 def _is_earlier_orders(live: Child, delivered: Body, seen: Seen) -> bool:
-    """True if an earlier order of the same name has made the password, and this order's clients do not have it."""
+    """True if an earlier order of the same name has made the password in `live`, so that it has to be replaced.
+
+    It is False if this order's `delivered` Secret has that password already, as after a restore.
+    """
     if not _records_another_uid(live, seen):
         return False
     delivered_secret = seen.of(delivered)

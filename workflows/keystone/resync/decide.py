@@ -60,21 +60,31 @@ class Closing:
 
 @dataclass(frozen=True)
 class Inquiry:
-    """Makes the decisions on one order's question to Keystone, during one reconciliation."""
+    """Decides whether an order asks Keystone about its resources now, and how its conditions report the answer.
+
+    An instance serves one reconciliation. The module's docstring explains "question" and "finding".
+    """
 
     request: Inspecting
     inspection: Inspection
     children: Manifests
 
     def subjects(self, seen: Seen) -> list[Child]:
-        """Returns the children whose resources Keystone is asked for. Their conditions are all True."""
+        """Returns the children whose resources a question checks in Keystone.
+
+        A child is left out unless the order's condition that covers it is True.
+        """
         true_types = {verdict.type for verdict in self.request.verdicts if verdict.status}
         candidates = filter(self._is_subject, seen.children.values())
         subjects = [child for child in candidates if self._type_of(child) in true_types]
         return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
     def begun(self, question_id: str, seen: Seen) -> Question:
-        """Returns the order's question, which is opened under `question_id` if a new one is due now."""
+        """Returns the question with which the order goes on: the stored one, or a new one if that is due now.
+
+        A new question gets the id `question_id`. The question is dropped if the order is paused or has nothing to
+        check.
+        """
         question = self.request.question
         if self._is_paused or not self.subjects(seen):
             return question.dropped()
@@ -150,7 +160,7 @@ class Inquiry:
         return question.asked_at + pause if question.asked_at else seen.now
 
     def _pause(self, question: Question, seen: Seen) -> timedelta | None:
-        """Returns the time between the last question and the next, or None if there is nothing to ask."""
+        """Returns the time between the last question and the next, or None if no further question is planned."""
         if question.wanted:
             return LEAST_PAUSE
         if question.refused:

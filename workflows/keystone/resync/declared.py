@@ -21,7 +21,7 @@ def in_keystone(
 ) -> Inspection:
     """Returns the `inspection` of a kind that reports changes by hand in Keystone on `condition`.
 
-    catalog  the condition for services and endpoints, if it is another
+    catalog  the condition that reports services and endpoints instead of `condition`
     serves   given a child and the order's prefix, returns False for a child that the kind never creates
     """
 

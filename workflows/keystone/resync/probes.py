@@ -37,7 +37,7 @@ class Reply:
     """Shows how far Keystone has answered a question.
 
     linger    the question is still open, and `writes` has its next writes
-    findings  the finding, or None, of each child that Keystone has answered for, by the child's uid
+    findings  by the uid of each child that was checked, how its resource differs in Keystone; None if it does not
     failure   why the answer is missing or incomplete
     refused   Keystone has refused the admin's login
     """
@@ -97,6 +97,7 @@ def decide_reply(question_id: str, subjects: Sequence[Child], children: Manifest
         return unanswered
     probes = _existing(imports, seen)
     if any(korc.read_probe(probe) is korc.Probe.ABSENT for probe in probes):
+        # An outage also makes an import find nothing, so a second proof has to show that Keystone still answers.
         after = _proof("after", stamp, children)
         if unanswered := _until_proved(after, children, seen) or _too_late(before, after, seen):
             return unanswered

@@ -33,7 +33,7 @@ class RecordedFinding(Model):
     """Describes how a resource in Keystone differs from its child.
 
     changed  the values in Keystone, by field
-    version  the `version_of` the child with which the import was compared
+    version  the child's `version_of` when the difference was found
     since    when the child's first finding was made
     """
 
