@@ -145,7 +145,7 @@ async def test_parallel_requests_share_one_login_renewal(servers: Stack, tmp_pat
 
 
 @pytest.mark.parametrize("source", ["pod", "operator", "person"])
-async def test_a_rotated_ca_is_read_again(
+async def test_client_reloads_the_api_servers_ca_after_it_is_rotated(
     servers: Stack, source: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     token, _ = await new_token(servers)

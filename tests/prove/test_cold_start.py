@@ -44,7 +44,9 @@ async def empty() -> AsyncIterator[Stack]:
         await stack.down(name, forget=True)
 
 
-async def test_the_watcher_stays_below_400_mib(register: Callable[..., Service], empty: Stack) -> None:
+async def test_watcher_stays_below_400_mib_during_a_cold_start_with_many_orders(
+    register: Callable[..., Service], empty: Stack
+) -> None:
     service = register(catalog=catalog("public", "internal"), account=lambda name: account(name, "reader", "member"))
     await service.place()
     await service.is_ready()

@@ -119,7 +119,7 @@ async def parcel(real_stack: Stage) -> AsyncIterator[DeliveryState]:
 
 
 @pytest.mark.parametrize("namespace", ["openstack", "team-a", "team-b", "openstack-ext", "team-ext"])
-async def test_every_tenant_has_a_store_that_is_valid(real_stack: Stage, namespace: str) -> None:
+async def test_secret_store_of_every_tenant_namespace_is_ready(real_stack: Stage, namespace: str) -> None:
     store = await kube.get(real_stack.stack, "management", STORES, namespace, STORE["name"])
     ready = condition(store, "Ready")
     assert (ready["status"], ready["reason"], ready["message"]) == ("True", "Valid", "store validated")

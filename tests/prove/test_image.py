@@ -147,7 +147,7 @@ def test_dockerfile_steps_install_both_programs_in_a_debian_root(in_debian: Stag
 
 @pytest.mark.row("O03")
 @pytest.mark.timeout(1800)
-async def test_the_image_serves_an_order_as_a_pod_would(
+async def test_worker_image_serves_an_order_with_the_charts_variables_and_service_account(
     in_debian: Stage, real_stack: Real, place: Callable[..., Order], helm: Helm, tmp_path: Path
 ) -> None:
     """Uses the chart's variables and a mounted ServiceAccount. Only the network differs from a pod."""

@@ -121,7 +121,9 @@ def order(tenant: Tenant, suffix: str, group: dict[str, str]) -> Ordered:
 
 
 @pytest.mark.row("R27", "R28")
-async def test_a_person_from_ldap_has_the_role_of_a_group(real_stack: Stage, tenants: Tenants, tmp_path: Path) -> None:
+async def test_ldap_user_has_the_role_ordered_for_its_group_until_the_order_is_deleted(
+    real_stack: Stage, tenants: Tenants, tmp_path: Path
+) -> None:
     tenant = tenants()
     async with ldap_domain(real_stack, tmp_path) as (domain, directory):
 

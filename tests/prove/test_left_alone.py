@@ -118,7 +118,7 @@ def test_idle_ready_order_adds_no_history_event(alone: LeftAlone) -> None:
 
 
 @pytest.mark.row("T05")
-def test_a_wait_adds_no_history(alone: LeftAlone) -> None:
+def test_waiting_order_adds_no_history_event(alone: LeftAlone) -> None:
     assert alone.waiting[1] == alone.waiting[0]
 
 

@@ -76,7 +76,7 @@ async def outlived(database: Database) -> None:
     await asyncio.sleep(LIFETIME / 2)
 
 
-async def test_rotations_never_interrupt_database_logins_and_cause_only_keystone_refusals(
+async def test_rotations_fail_no_database_login_and_keystone_logins_fail_only_by_refusal(
     service: Service, database: Database
 ) -> None:
     for _ in range(10):

@@ -38,7 +38,7 @@ async def test_lockout_survives_restarts_and_the_orders_can_still_be_deleted(rea
         assert await real_stack.keystone.users(name=tenant.identity.name) == []
 
 
-async def test_the_access_ends_while_the_tenants_cluster_is_down(real_stack, tmp_path):
+async def test_revoke_ends_a_tenants_access_even_while_its_target_cluster_is_down(real_stack, tmp_path):
     async with whole_tenant(real_stack, tmp_path, "target") as tenant:
         before = await tenant.delivered()
         async with real_stack.without("target"):

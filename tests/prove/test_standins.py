@@ -166,7 +166,7 @@ async def assigned(place: Place, user: str) -> int:
         return len(await keystone.assignments(user=user))
 
 
-async def test_role_withdrawn_while_keystone_is_down_stays_granted(place: Place) -> None:
+async def test_standin_leaves_a_role_granted_if_its_assignment_is_deleted_while_keystone_is_down(place: Place) -> None:
     await scenery(place, place.namespace)
     seen = await place.wait(f"roleassignments.{KORC}", "ra", "Available")
     await stack.kill_part(place.stack, "keystone")
@@ -301,7 +301,7 @@ async def test_cleanup_policy_at_deletion_time_decides_whether_the_schema_is_dro
     assert await schemas(place, prefix) == set()
 
 
-async def test_a_deletion_waits_for_all_replicas_whatever_its_policy(place: Place) -> None:
+async def test_database_deletion_waits_for_mariadbs_replicas_even_with_cleanup_policy_skip(place: Place) -> None:
     await server(place)
     await place.apply(database("kept", f"{place.namespace.replace('-', '_')}_kept", policy="Skip"))
     await place.wait(f"databases.{MARIADB}", "kept", "Ready")

@@ -39,7 +39,7 @@ def mounted(read: Read) -> Read:
     return late
 
 
-async def test_late_reader_of_the_secret_is_never_refused_with_application_credentials(
+async def test_client_that_reads_rotated_application_credentials_late_is_never_refused(
     tenants: Tenants, register: Callable[..., Service]
 ) -> None:
     tenant = tenants()
@@ -71,7 +71,9 @@ async def test_late_reader_of_the_secret_is_never_refused_with_application_crede
     assert credential.failures == of_service.failures == []
 
 
-async def test_keystone_holds_exactly_what_a_hundred_tenants_ordered(real_stack: Stage) -> None:
+async def test_keystone_holds_exactly_what_many_tenants_ordered_although_both_programs_are_killed(
+    real_stack: Stage,
+) -> None:
     here, keystone, stem = real_stack.stack, real_stack.keystone, unique("many")
     every = [Tenant(real_stack, f"{stem}-{number}") for number in range(ORDERS // 2)]
     orders = [order for tenant in every for order in tenant.orders]

@@ -403,7 +403,7 @@ def disturbances(events: list[Object], orders: list[Placed]) -> list[str]:
 
 
 @pytest.mark.parametrize("commit", RELEASES[2:])
-async def test_every_kind_and_a_served_plane_stay_ready_with_their_ids_and_credentials(
+async def test_upgrade_keeps_orders_of_every_kind_and_a_plane_ready_with_their_ids_and_credentials(
     real_stack: Stage, release: Path, commit: str
 ) -> None:
     stage = real_stack

@@ -17,7 +17,7 @@ def test_every_file_outside_prove_is_in_exactly_one_phase():
     assert sorted(file for phase in run.TIERS["all"] for file in files_of(phase)) == sorted(files)
 
 
-def test_make_test_repeats_nothing_and_has_one_stack_at_a_time():
+def test_quick_test_tier_retries_no_test_and_runs_one_stack_at_a_time():
     assert [phase for phase in run.TIERS["quick"] if phase.repeats or (phase.clusters and phase.processes > 1)] == []
 
 

@@ -104,7 +104,7 @@ def test_plane_keeps_the_fields_that_its_crd_does_not_describe(api: Api, namespa
     assert not missing
 
 
-def test_a_fresh_plane_is_not_ready_until_its_conditions_are_written(api: Api, namespace: str) -> None:
+def test_new_plane_has_ready_unknown_until_a_status_patch_replaces_its_conditions(api: Api, namespace: str) -> None:
     """kstatus waits for `Ready` and `observedGeneration` if they exist, so a person's patch must leave neither."""
     path = plural_path("c5c3.io/v1alpha1", "controlplanes", namespace)
     spec = {"openStackRelease": "2025.2", "infrastructure": {"database": {"clusterRef": {"name": "db"}}}}

@@ -176,7 +176,7 @@ def test_keystoneservice_crd_is_installed_only_on_the_management_cluster(api: Ap
 
 
 @pytest.mark.parametrize("sample", SAMPLES)
-def test_a_sample_is_admitted(api: Api, namespace: str, sample: str) -> None:
+def test_api_server_admits_every_sample_order(api: Api, namespace: str, sample: str) -> None:
     for order in documents(sample):
         assert order["metadata"]["namespace"] in planes.NAMESPACES
         order["metadata"]["namespace"] = namespace
@@ -184,7 +184,7 @@ def test_a_sample_is_admitted(api: Api, namespace: str, sample: str) -> None:
         assert admitted.ok, admitted.message
 
 
-def test_samples_and_the_examples_of_pages_can_be_applied_together() -> None:
+def test_same_named_orders_in_samples_and_docs_have_the_same_references() -> None:
     """Orders of one name must agree on their references, which are immutable."""
     samples = [order for sample in SAMPLES for order in documents(sample)]
     texts = [block.text for page in pages() for block in blocks(page, "yaml") if not block.excused]

@@ -22,13 +22,13 @@ GRANTED = {
 }
 
 
-def test_every_order_kind_is_granted_by_a_role_for_people() -> None:
+def test_every_order_kind_is_covered_by_an_rbac_role_for_human_users() -> None:
     assert {plural for each in GRANTED.values() for plural in each} == set(OURS) - {"controlplanes"}
 
 
 @pytest.mark.parametrize("cluster", ["management", "target"])
 @pytest.mark.parametrize("role", GRANTED)
-def test_role_for_people_grants_exactly_its_kinds_and_only_in_its_namespace(
+def test_rbac_role_for_human_users_grants_exactly_its_kinds_and_only_in_its_namespace(
     api: Api, target_api: Api, cluster: str, role: str
 ) -> None:
     server, person = api if cluster == "management" else target_api, f"person-{role}"

@@ -21,7 +21,7 @@ def workload(namespace: str, name: str, images: list[str], replicas: int) -> Obj
     }
 
 
-async def test_the_doctor_reports_servers_workloads_and_unknown_versions(world: World) -> None:
+async def test_doctor_reports_which_component_versions_are_supported_unsupported_or_unknown(world: World) -> None:
     namespace, digest = world.plane_ns, "@sha256:" + "0" * 64
     async with AsyncExitStack() as cleanup:
         for kind, name, images, replicas in (

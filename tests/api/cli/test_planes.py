@@ -33,7 +33,7 @@ async def examined(world: World) -> list[Check]:
     return [check for check in await planes.checks(world.clusters, []) if check.text.startswith(world.plane_ns)]
 
 
-async def test_assign_changes_the_first_entry_and_keeps_unknown_fields(world: World) -> None:
+async def test_assign_edits_the_first_entry_of_a_namespace_and_keeps_unknown_plane_fields(world: World) -> None:
     first = {"namespace": "books", "allowedRoles": ["member"], "later": {"field": 1}}
     before = await world.plane(namespaceAssignments=[ON_TARGET, first, {"namespace": "books"}], unknown={"a": "b"})
     (duplicates,) = [check for check in await examined(world) if "several entries for books," in check.text]

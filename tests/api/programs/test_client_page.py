@@ -8,7 +8,7 @@ from tests.support.pages import blocks
 from workflows.keystoneproject import reasons
 
 
-async def test_the_documented_client_prints_the_verdicts(product):
+async def test_temporal_client_example_in_the_docs_prints_the_output_shown_there(product):
     page = ROOT / "docs/how-to/temporal-client.md"
     (program,) = blocks(page, "python")
     (output,) = blocks(page, "text")

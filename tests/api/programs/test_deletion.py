@@ -47,7 +47,7 @@ async def test_deletion_waits_for_the_children_while_the_admin_credential_is_not
     await product.closed(ref)
 
 
-async def test_an_order_that_waits_for_the_credential_from_the_start_can_be_deleted(product: Product) -> None:
+async def test_order_that_has_only_ever_waited_for_the_admin_credential_can_be_deleted(product: Product) -> None:
     world = product.world
     await world.plane(credential=False)
     ref = await world.order()

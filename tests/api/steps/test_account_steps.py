@@ -150,7 +150,9 @@ async def _errors(accounts: Runner, inputs: StepInput) -> AsyncIterator[Applicat
 
 
 @pytest.mark.row("A07")
-async def test_only_a_domain_other_than_the_planes_is_imported_and_later_removed(registered: Registered) -> None:
+async def test_korc_domain_child_exists_only_for_a_domain_other_than_the_planes_and_goes_with_the_order(
+    registered: Registered,
+) -> None:
     await registered.plane()
     registered.keystone.add("Domain", "Other")
     names = {"own": {}, "other": {"domainName": "Other"}, "same": {"domainName": "Default"}}

@@ -59,7 +59,7 @@ async def test_refused_order_keeps_its_assignment_and_the_ids_in_its_status(tena
 
 
 @pytest.mark.row("R07")
-async def test_oldest_of_duplicate_assignments_is_bound_and_the_others_are_refused(tenant: Tenant) -> None:
+async def test_oldest_of_duplicate_role_assignments_is_served_and_the_others_are_refused(tenant: Tenant) -> None:
     await given.pair(tenant)
     await tenant.allow("member", "Member", "reader")
     await tenant.order(ROLE, "another-pair", projectRef={"name": "other"})

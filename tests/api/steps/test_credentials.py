@@ -68,7 +68,9 @@ async def test_first_credential_is_created_only_after_a_role_is_assigned(tenant:
 
 
 @pytest.mark.row("AC04")
-async def test_later_refusal_keeps_the_delivered_secret_and_suspends_scheduled_rotation(tenant: Tenant) -> None:
+async def test_unready_role_project_or_user_keeps_the_delivered_secret_and_delays_a_due_rotation(
+    tenant: Tenant,
+) -> None:
     user, project, role = await given.member(tenant)
     app = await given.credential(user)
     await app.set_status(lastRotation=ago(hours=721), nextRotation=ago(hours=1))
@@ -116,7 +118,7 @@ async def test_credential_waits_for_project_name_password_and_ca_bundle(tenant: 
 
 
 @pytest.mark.row("AC10", "AC29")
-async def test_raised_generation_waits_only_for_a_running_grace_period(
+async def test_raised_generation_rotates_at_once_unless_a_grace_period_is_still_running(
     tenant: Tenant, app: Order, caplog: pytest.LogCaptureFixture
 ) -> None:
     old = (await app.status())["credentialID"]
@@ -141,7 +143,9 @@ async def test_raised_generation_waits_only_for_a_running_grace_period(
 
 @pytest.mark.row("AC11")
 @pytest.mark.parametrize("by", ["spec", "rotate"])
-async def test_only_a_higher_generation_replaces_a_failed_successor(tenant: Tenant, app: Order, by: str) -> None:
+async def test_failed_new_credential_is_replaced_only_when_a_higher_generation_is_requested(
+    tenant: Tenant, app: Order, by: str
+) -> None:
     await app.set_status(lastRotation=ago(hours=721))
     await app.reconcile()
     await app["credential-v3"].fail("too many credentials")

@@ -187,7 +187,9 @@ async def test_first_reconciliation_writes_each_object_once_and_the_second_write
 
 
 @pytest.mark.row("M29")
-async def test_status_is_complete_survives_a_missing_server_and_no_events_are_emitted(ordering: Ordering) -> None:
+async def test_database_status_keeps_its_fields_while_mariadb_is_missing_and_no_event_is_emitted(
+    ordering: Ordering,
+) -> None:
     world = ordering.world
     await ordering.plane()
     ref = await ordering.ready()
@@ -484,7 +486,7 @@ async def test_store_of_another_provider_is_refused_and_does_not_block_deletion(
 
 
 @pytest.mark.row("M15")
-async def test_a_policy_edit_reaches_the_live_database(ordering: Ordering) -> None:
+async def test_edited_deletion_policy_is_copied_to_the_database_child(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
     for policy, cleanup in (("Delete", "Delete"), ("Retain", "Skip")):
@@ -739,7 +741,7 @@ async def test_role_that_openbao_stores_differently_than_written_is_an_error(
 
 
 @pytest.mark.row("M29")
-async def test_step_that_fails_after_the_role_may_exist_still_reports_the_role_name(
+async def test_failed_step_reports_the_openbao_role_name_if_the_role_may_already_exist(
     ordering: Ordering, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Manual cleanup needs status.roleName to find the role."""

@@ -141,7 +141,7 @@ async def test_unready_admin_credential_makes_the_order_wait_and_keeps_its_statu
 
 
 @pytest.mark.row("P13")
-async def test_the_observed_generation_follows_the_order(world: World) -> None:
+async def test_spec_edit_raises_the_observed_generation_and_keeps_the_transition_times(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     # Spelling out the default is not a rename, but it increments the generation.

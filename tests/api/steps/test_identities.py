@@ -52,7 +52,7 @@ async def claims(registered: Registered, ref: OrderRef) -> int:
     return sum(each["spec"]["holderIdentity"] == ref.workflow_id for each in found)
 
 
-async def test_block_readded_with_another_identity_replaces_the_old_resources(registered: Registered) -> None:
+async def test_account_and_catalog_readded_under_other_names_replace_the_old_resources(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
     keystone = registered.keystone
@@ -164,7 +164,9 @@ async def test_child_renamed_by_hand_is_repaired_in_place(registered: Registered
         assert (live["metadata"]["uid"], live["spec"]["resource"]["name"]) == (before, "images")
 
 
-async def test_block_removed_and_readded_unchanged_causes_no_writes(registered: Registered) -> None:
+async def test_account_and_catalog_removed_and_readded_unchanged_cause_no_write_to_children(
+    registered: Registered,
+) -> None:
     await registered.plane()
     ref = await registered.ready()
     before = await registered.versions()

@@ -163,7 +163,9 @@ def said(status: bool, reason: str, message: str = "words") -> Outcome:
 
 
 @pytest.mark.row("S19")
-async def test_transition_time_changes_only_with_the_status_and_ready_summarizes_conditions(world: World) -> None:
+async def test_transition_time_changes_only_when_a_condition_flips_and_ready_follows_the_conditions(
+    world: World,
+) -> None:
     await world.plane()
     ref = await world.order()
 
@@ -195,7 +197,7 @@ async def test_transition_time_changes_only_with_the_status_and_ready_summarizes
 
 
 @pytest.mark.row("S19")
-async def test_ready_is_false_without_the_kinds_condition_and_a_wiped_status_is_restored(world: World) -> None:
+async def test_wiped_status_is_not_ready_until_a_reconciliation_restores_it(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     before = (await world.live(ref))["status"]

@@ -58,7 +58,7 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(world: Wor
 
 
 @pytest.mark.parametrize("where", ["order", "plane"])
-async def test_paused_order_is_observed_but_neither_repaired_nor_torn_down(world: World, where: str) -> None:
+async def test_paused_order_gets_status_updates_but_is_neither_repaired_nor_torn_down(world: World, where: str) -> None:
     await world.plane()
     ref = await world.ready()
     await pause(world, ref, where)
@@ -157,7 +157,7 @@ async def test_paused_plane_does_not_reveal_its_existence_to_an_unassigned_names
     assert await world.conditions(ref) == before
 
 
-async def test_poll_of_a_paused_colliding_order_agrees_with_its_reconciliation(world: World) -> None:
+async def test_poll_and_reconciliation_of_a_paused_colliding_order_give_the_same_outcome(world: World) -> None:
     """Polls must decide as reconciliations do, or every poll would request a reconciliation."""
     await world.plane()
     winner, loser = await world.order("first", "finance"), await world.order("second", "finance")

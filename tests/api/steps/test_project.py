@@ -227,7 +227,7 @@ async def test_several_existing_projects_are_a_collision_too(world: World) -> No
 
 
 @pytest.mark.row("K04")
-async def test_keystone_errors_are_not_classified_on_a_managed_plane(world: World) -> None:
+async def test_keystone_errors_get_no_specific_reason_on_a_managed_plane(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await provision(world, ref)
@@ -314,7 +314,7 @@ async def test_a_foreign_object_at_the_probes_name_is_refused(world: World, answ
     assert await world.children() == theirs
 
 
-async def test_foreign_probe_is_not_deleted_to_clear_a_latched_error(world: World) -> None:
+async def test_foreign_probe_is_reported_and_not_deleted_when_a_terminal_korc_error_needs_a_probe(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
@@ -329,7 +329,7 @@ async def test_foreign_probe_is_not_deleted_to_clear_a_latched_error(world: Worl
     assert await world.korc.projects.get(world.probe_of(ref)) == theirs
 
 
-async def test_a_foreign_probe_does_not_decide_a_removal_and_is_left_alone(world: World) -> None:
+async def test_foreign_probe_is_left_alone_and_blocks_the_deletion_of_a_project_without_an_id(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
@@ -435,7 +435,7 @@ async def untagged(world: World, ref: OrderRef) -> str:
     return name
 
 
-async def test_latched_error_of_a_tagged_project_is_cleared_without_a_probe(world: World) -> None:
+async def test_terminal_korc_error_is_cleared_without_a_probe_if_the_project_has_the_orders_tag(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
@@ -445,7 +445,7 @@ async def test_latched_error_of_a_tagged_project_is_cleared_without_a_probe(worl
     assert await world.names() == [name]
 
 
-async def test_latched_error_is_cleared_only_after_a_fresh_probe_finds_no_project(world: World) -> None:
+async def test_terminal_korc_error_is_cleared_only_after_a_fresh_probe_finds_no_project(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
@@ -481,7 +481,7 @@ async def test_latched_error_is_cleared_only_after_a_fresh_probe_finds_no_projec
     assert (await verdict(world, ref)).reason == reasons.PROVISIONED
 
 
-async def test_latched_error_is_not_cleared_if_a_foreign_project_has_the_name(world: World) -> None:
+async def test_terminal_korc_error_is_not_cleared_if_a_foreign_project_has_the_name(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
@@ -494,7 +494,7 @@ async def test_latched_error_is_not_cleared_if_a_foreign_project_has_the_name(wo
     assert _progressing(await world.korc.projects.there(name)) == "InvalidConfiguration"
 
 
-async def test_latched_error_of_a_child_with_an_id_is_cleared_once_its_resource_is_found(world: World) -> None:
+async def test_terminal_korc_error_of_a_child_with_an_id_is_cleared_once_its_project_is_found(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
@@ -525,7 +525,7 @@ def _progressing(live: dict[str, Any]) -> str | None:
     return next((c["reason"] for c in conditions if c["type"] == "Progressing"), None)
 
 
-async def test_clearing_a_latched_error_raises_on_403_and_is_postponed_on_other_failures(
+async def test_clearing_a_terminal_korc_error_raises_on_403_and_is_postponed_on_other_failures(
     world: World,
 ) -> None:
     await world.plane()

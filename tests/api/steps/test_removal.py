@@ -240,7 +240,7 @@ async def test_child_that_korc_starts_creating_between_read_and_delete_is_not_de
     assert await policy(world, ref) == (None, True)
 
 
-async def test_tagged_project_without_an_id_is_deleted_and_a_foreign_namesake_stays(
+async def test_deletion_of_our_project_child_without_an_id_spares_a_foreign_project_of_that_name(
     world: World,
 ) -> None:
     ref = await without_id(world, tagged=True)

@@ -10,7 +10,7 @@ from workflows.keystoneproject import reasons
 
 
 @pytest.mark.parametrize("cluster", ["", TARGET])
-async def test_an_order_becomes_ready_within_15_requests(world: World, cluster: str) -> None:
+async def test_order_becomes_ready_within_16_api_requests(world: World, cluster: str) -> None:
     await world.plane()
     home, target = Audit(world.stack), Audit(world.stack, "target")
     ref = await world.order(cluster=cluster)
@@ -41,7 +41,7 @@ async def test_a_reconciliation_that_changes_nothing_reads_five_objects_and_writ
     ]  # fmt: skip
 
 
-async def test_teardown_stays_within_18_requests_and_five_writes(world: World) -> None:
+async def test_teardown_makes_at_most_18_api_requests_of_which_five_are_writes(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)

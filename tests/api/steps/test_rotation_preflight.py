@@ -38,7 +38,7 @@ async def backdate(registered: Registered, ref: OrderRef) -> None:
     await registered.admin.patch(*where, {"status": {"refreshTime": "2020-01-01T00:00:00Z"}}, sub="status")
 
 
-async def test_rotation_waits_for_a_fresh_fetch_of_the_delivered_secret(
+async def test_rotation_waits_until_external_secrets_has_synced_the_delivered_secret_again(
     registered: Registered, waiting: OrderRef
 ) -> None:
     await backdate(registered, waiting)

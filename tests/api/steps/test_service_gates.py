@@ -61,7 +61,9 @@ async def test_only_a_missing_order_counts_as_gone_and_other_read_errors_are_rai
 
 
 @pytest.mark.row("S02", "S03", "S04")
-async def test_missing_plane_is_reported_on_declared_blocks_and_the_order_recovers(registered: Registered) -> None:
+async def test_missing_plane_is_reported_on_the_account_but_not_the_omitted_catalog_until_it_exists(
+    registered: Registered,
+) -> None:
     ref = await registered.order(catalog=None)
     await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ControlPlaneNotFound")
@@ -148,7 +150,7 @@ async def test_unready_admin_credential_makes_the_order_wait_and_keeps_its_statu
 
 
 @pytest.mark.row("S07", "S13", "S03")
-async def test_block_removed_from_a_frozen_order_is_deleted_once_consent_returns(registered: Registered) -> None:
+async def test_account_removed_from_a_frozen_order_is_deleted_once_consent_returns(registered: Registered) -> None:
     """A gate reports NotDeclared for the removed block at once, which does not prove that it was swept."""
     await registered.plane()
     ref = await registered.ready()

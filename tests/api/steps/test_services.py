@@ -112,7 +112,9 @@ async def test_without_the_plane_teardown_deletes_the_children_and_releases_the_
 
 
 @pytest.mark.row("S17")
-async def test_without_plane_and_store_the_push_secret_is_deleted_with_policy_none(registered: Registered) -> None:
+async def test_without_plane_and_secret_store_the_push_secret_is_deleted_with_deletion_policy_none(
+    registered: Registered,
+) -> None:
     """External Secrets cannot remove it, and nothing cleans up after the order is released."""
     await registered.plane()
     ref = await registered.ready()
@@ -166,7 +168,9 @@ async def test_foreign_finalizers_are_never_touched(registered: Registered) -> N
 
 @pytest.mark.row("A24", "S13")
 @pytest.mark.parametrize("block", ["catalog", "account"])
-async def test_the_claims_of_a_removed_block_are_free_for_others(registered: Registered, block: str) -> None:
+async def test_removing_the_catalog_or_account_from_the_spec_frees_its_names_for_other_orders(
+    registered: Registered, block: str
+) -> None:
     await registered.plane()
     first = await registered.ready()
     kept = {"catalog": {"user", "project"}, "account": {"service"}}[block]

@@ -38,7 +38,9 @@ async def gated(order: Order, reason: str, requeue: float | None, *words: str) -
 
 @pytest.mark.row("U03", "R20", "AC27")
 @every_kind
-async def test_gate_refusal_is_reported_on_every_condition(tenant: Tenant, kind: str) -> None:
+async def test_missing_plane_consent_or_admin_credential_is_reported_on_every_condition(
+    tenant: Tenant, kind: str
+) -> None:
     await tenant.world.assign(TARGET)  # the namespace may still register services
     await tenant.world.credential(False)
     order = await tenant.order(kind)
@@ -215,7 +217,7 @@ async def test_foreign_objects_are_neither_written_nor_deleted(tenant: Tenant, k
         (CREDENTIAL, "GET applicationcredentials", "CredentialError"),
     ],
 )
-async def test_errors_are_reported_and_counted(
+async def test_api_errors_of_a_step_are_reported_in_its_condition_and_counted_in_the_metrics(
     tenant: Tenant, told: Told, kind: str, request_: str, reason: str
 ) -> None:
     order = await given.order_of(tenant, kind)
@@ -236,7 +238,7 @@ async def test_errors_are_reported_and_counted(
         assert last(f"{DURATION}_count", sub_reconciler=kind + step) == 1
 
 
-async def test_referring_orders_hold_a_deletion(tenant: Tenant) -> None:
+async def test_deletion_waits_for_the_orders_that_refer_to_the_deleted_order(tenant: Tenant) -> None:
     user, project = await given.pair(tenant)
     role = await given.assignment(user, project)
     await tenant.order(CREDENTIAL, plane="other")

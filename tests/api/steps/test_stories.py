@@ -16,13 +16,13 @@ ON_A_REAL_SERVER = (Projects, Databases)
 
 
 @pytest.mark.parametrize("kind", ON_A_REAL_SERVER)
-def test_an_undisturbed_order_is_served_on_a_real_api_server(kind: type[Story], world: World) -> None:
+def test_order_is_served_on_a_real_api_server_when_no_fault_is_injected(kind: type[Story], world: World) -> None:
     clock.run(undisturbed(kind(MAIN, world)))
 
 
 @pytest.mark.prove
 @pytest.mark.parametrize("name", KNOWN)
-def test_known_stories_pass_on_a_real_api_server(name: str, world: World) -> None:
+def test_regression_scenarios_keep_the_invariants_on_a_real_api_server(name: str, world: World) -> None:
     kind, korc, lines = KNOWN[name]
     clock.run(kind(korc, world).play([line.strip() for line in lines.splitlines()]))
 
@@ -30,5 +30,5 @@ def test_known_stories_pass_on_a_real_api_server(name: str, world: World) -> Non
 @pytest.mark.prove
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("kind", ON_A_REAL_SERVER)
-def test_random_stories_pass_on_a_real_api_server(kind: type[Story], world: World) -> None:
+def test_random_scenarios_keep_the_invariants_on_a_real_api_server(kind: type[Story], world: World) -> None:
     stories(kind, 5 * KINDS[kind], derandomize=True, real=world)

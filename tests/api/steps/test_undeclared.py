@@ -50,7 +50,9 @@ async def test_undeclared_child_restored_beside_a_ready_order_is_deleted(
 
 
 @pytest.mark.row("S13")
-async def test_restored_children_of_an_undeclared_block_are_deleted(registered: Registered) -> None:
+async def test_account_children_restored_from_a_backup_are_deleted_if_the_spec_has_no_account(
+    registered: Registered,
+) -> None:
     await registered.plane()
     ref = await registered.ready(account=None)
     before = await registered.names()

@@ -24,7 +24,7 @@ async def due(tenant: Tenant) -> Order:
 
 
 @pytest.mark.row("U07", "U27", "U30")
-async def test_each_wait_has_its_reason_and_the_user_then_becomes_ready(tenant: Tenant) -> None:
+async def test_user_order_reports_a_reason_for_each_wait_and_then_becomes_ready(tenant: Tenant) -> None:
     user, plane_ns = await tenant.order(USER, userName="Ann", passwordGeneration=3), tenant.world.plane_ns
     await tenant.registered.store(False, plane_ns)
     with tenant.untouched():
@@ -111,7 +111,7 @@ async def test_a_due_schedule_rotates_once(tenant: Tenant, due: Order, status: s
 
 
 @pytest.mark.row("U11")
-async def test_a_slow_rotation_neither_reverts_nor_repeats(tenant: Tenant, due: Order) -> None:
+async def test_rotation_that_spans_a_status_write_creates_exactly_one_new_password(tenant: Tenant, due: Order) -> None:
     """The User is written only after an import has found it, and the status is written meanwhile."""
     conditions = (await due["user"].get())["status"]["conditions"]
     aged = [{**each, "lastTransitionTime": ago(hours=721)} for each in conditions]
@@ -123,7 +123,9 @@ async def test_a_slow_rotation_neither_reverts_nor_repeats(tenant: Tenant, due: 
 
 @pytest.mark.row("U14")
 @pytest.mark.parametrize("way_out", ["deleted", "raised"])
-async def test_a_due_rotation_waits_for_credentials_in_deletion(tenant: Tenant, due: Order, way_out: str) -> None:
+async def test_due_password_rotation_waits_for_application_credentials_that_are_being_deleted(
+    tenant: Tenant, due: Order, way_out: str
+) -> None:
     await tenant.order(CREDENTIAL, "stays")
     going = [await tenant.order(CREDENTIAL, name) for name in ("b", "a")]
     for each in (*going, await tenant.order(CREDENTIAL, "c", userRef={"name": "other"})):

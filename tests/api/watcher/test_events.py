@@ -44,7 +44,7 @@ def condition(status: str, type_: str = "Available", **more: object) -> Object:
 
 
 @pytest.mark.row("S21", "S22")
-async def test_each_source_signals_exactly_its_orders_and_our_own_writes_signal_none(
+async def test_each_watched_kind_signals_exactly_the_affected_orders_and_our_own_writes_signal_none(
     api_stack: Stack, place: Place, tmp_path: Path
 ) -> None:
     signaller = Mine(place.namespace)
@@ -136,7 +136,7 @@ async def test_deleted_order_without_our_finalizer_starts_no_workflow(
     assert not signaller.started(place.ref())
 
 
-async def test_the_operators_rights_are_enough_to_start(api_stack: Stack, tmp_path: Path) -> None:
+async def test_watchers_startup_check_passes_with_the_operators_rbac_rights(api_stack: Stack, tmp_path: Path) -> None:
     cluster = await operator(api_stack, tmp_path)
     await check_cluster(cluster, WatcherSettings(), REGISTRY)
     await cluster.close()
@@ -164,7 +164,9 @@ async def stranger(stack: Stack, folder: Path) -> Cluster:
     return await connect_management(config)
 
 
-async def test_the_lease_changes_hands_on_a_real_api_server(api_stack: Stack, tmp_path: Path) -> None:
+async def test_standby_takes_the_leader_lease_after_the_leader_stops_on_a_real_api_server(
+    api_stack: Stack, tmp_path: Path
+) -> None:
     cluster = await operator(api_stack, tmp_path)
     terms: list[str] = []
 

@@ -220,7 +220,7 @@ async def by_plane(services: Services, signaller: Mine, everyone: tuple[OrderRef
 
 
 @pytest.mark.row("A20")
-async def test_ready_keystoneservice_is_signalled_for_edits_and_deletions_but_not_for_good_news(
+async def test_ready_keystoneservice_is_signalled_for_edited_or_deleted_children_but_not_recovered_ones(
     api_stack: Stack, services: Services, tmp_path: Path
 ) -> None:
     mine, signaller = service("images", services.near), Mine(services.near)

@@ -106,7 +106,9 @@ async def test_cobaltcores_lease_is_searched_in_its_configured_namespace_and_not
     assert f"renews the Lease {NAMESPACE}/{REFERENCE_LEASE}" in said
 
 
-async def test_cobaltcore_lease_that_is_not_renewed_does_not_block_the_start(api_stack: Stack, lease: Lease) -> None:
+async def test_worker_starts_if_cobaltcores_lease_exists_but_is_no_longer_renewed(
+    api_stack: Stack, lease: Lease
+) -> None:
     """The Lease is watched for renewals. Its timestamp is not compared with a clock."""
     await lease.renew()
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:

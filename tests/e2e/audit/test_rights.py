@@ -101,14 +101,14 @@ def asked(stacks: list[Stack]) -> dict[str, list[Request]]:
 
 
 @pytest.mark.parametrize("cluster", CLUSTERS)
-def test_no_right_is_granted_twice(cluster: str) -> None:
+def test_no_rbac_right_is_granted_both_in_a_namespace_and_cluster_wide(cluster: str) -> None:
     rights = granted(cluster)
     assert [right for right in rights if right.namespace and everywhere(right) in rights] == []
 
 
 @pytest.mark.row("O02")
 @pytest.mark.parametrize("cluster", CLUSTERS)
-def test_every_right_is_used(asked: dict[str, list[Request]], cluster: str) -> None:
+def test_every_granted_rbac_right_was_used_during_the_e2e_run(asked: dict[str, list[Request]], cluster: str) -> None:
     used = {right for request in asked[cluster] if request.code not in REFUSED for right in needed(request)}
     used |= {everywhere(right) for right in used}
     unused = sorted(right for right in granted(cluster) - used if (right.kind, right.verb) not in UNUSED)
@@ -199,7 +199,7 @@ def answers(stacks: list[Stack]) -> list[Asked]:
 
 @pytest.mark.row("O02")
 @pytest.mark.parametrize("name", OURS)
-def test_every_capability_in_openbao_is_used(answers: list[Asked], name: str) -> None:
+def test_every_capability_in_our_openbao_policies_was_used_during_the_e2e_run(answers: list[Asked], name: str) -> None:
     done = {(one.operation, one.path) for one in answers if name in one.granting}
     unused = [
         f"{capability} {path}"

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.skipif(
 
 
 @pytest.mark.row("T07")
-def test_no_stack_of_the_run_leaked_a_secret():
+def test_leak_search_found_no_secret_value_in_any_stack_of_the_e2e_run():
     folders = [stack.existing(name).folder for name in instances(INSTANCES)]
     whole = [folder for folder in folders if (folder / PROVOKED).exists()]  # every stage writes this file
     assert whole

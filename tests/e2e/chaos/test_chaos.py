@@ -16,7 +16,7 @@ from tests.support.stack.workers import second_worker
 pytestmark = pytest.mark.timeout(1800)
 
 
-async def test_two_minutes_of_faults_lose_nothing(real_stack):
+async def test_two_minutes_of_random_faults_violate_no_invariant(real_stack):
     began = time.time()
     async with second_worker(real_stack.stack):
         result = await Run(real_stack, seed=1).play(120)
@@ -25,7 +25,7 @@ async def test_two_minutes_of_faults_lose_nothing(real_stack):
     assert all(result.counts.values())
 
 
-async def test_the_auditor_finds_planted_faults(real_stack):
+async def test_chaos_auditor_reports_violations_that_were_planted_on_purpose(real_stack):
     run, keystone = Run(real_stack, seed=1), real_stack.keystone
     named = {f"{each.sort}{each.name[-1]}": each for each in run.bundles}
     tenant, entry, absent = named["tenant0"], named["entry0"], named["database0"]

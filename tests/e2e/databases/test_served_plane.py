@@ -103,7 +103,7 @@ async def test_a_plane_with_only_a_broker_is_ready(real_stack):
         await reads(estate, "NoDatabaseCredentials", "True")
 
 
-async def test_a_condition_set_by_hand_is_kept_until_it_is_removed(real_stack):
+async def test_plane_condition_set_by_hand_is_not_overwritten_until_it_is_removed(real_stack):
     async with plane(real_stack, DATABASE) as estate:
         await reads(estate, "MariaDBNotFound", "False")
         by_hand = {

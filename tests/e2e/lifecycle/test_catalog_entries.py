@@ -44,7 +44,7 @@ async def test_entry_appears_in_the_catalog_can_be_changed_and_is_removed(entrie
 
 @pytest.mark.row("CR01")
 @pytest.mark.parametrize("credential", ["Password", "ApplicationCredential"])
-async def test_a_requested_rotation_is_ready_once_the_next_credential_is_delivered(register, credential):
+async def test_credentialrotation_becomes_ready_once_the_new_credential_is_delivered(register, credential):
     service = await register(account=lambda name: {**account(name, "member"), "credentialType": credential}).place()
     await service.is_ready()
     before = await service.credentials()

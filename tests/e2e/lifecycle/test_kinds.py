@@ -22,7 +22,7 @@ LIFE_CYCLES = {
     ("MariaDBDatabase", "management"): test_databases.test_order_gets_a_schema_and_a_credential_limited_to_that_schema,
     ("MariaDBDatabase", "target"): test_databases.test_an_order_on_a_target_cluster_is_delivered_there,
     ("CredentialRotation", "management"): (
-        test_catalog_entries.test_a_requested_rotation_is_ready_once_the_next_credential_is_delivered
+        test_catalog_entries.test_credentialrotation_becomes_ready_once_the_new_credential_is_delivered
     ),
     **{
         (kind, cluster): test
@@ -36,7 +36,7 @@ LIFE_CYCLES = {
         for cluster in ("management", "target")
     },
     **{
-        (kind, cluster): test_tenants.test_a_tenant_logs_in_rotates_and_leaves_nothing
+        (kind, cluster): test_tenants.test_tenants_credentials_log_in_and_rotate_and_deleting_the_orders_leaves_nothing
         for kind in ("KeystoneUser", "KeystoneRoleAssignment", "KeystoneApplicationCredential")
         for cluster in ("management", "target")
     },

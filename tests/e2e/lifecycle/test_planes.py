@@ -16,7 +16,9 @@ from tests.support.stack.tenants import Tenant
 pytestmark = pytest.mark.timeout(900)
 
 
-async def test_a_plane_reports_a_changed_password_and_survives_its_replacement(real_stack, tmp_path):
+async def test_plane_reports_a_changed_admin_password_and_can_be_recreated_without_changing_orders(
+    real_stack, tmp_path
+):
     here, plane = real_stack.stack, Plane(unique("mine"), "my-cloud")
     where = ("management", PLANES, plane.namespace, plane.name)
     tenant = Tenant(real_stack, unique("tenant"), plane=plane)

@@ -197,7 +197,7 @@ def _went_in_order(service: Service, asked: Iterable[Request], korcs: Iterable[R
 
 
 @pytest.mark.row("C06", "A01")
-async def test_catalog_and_account_each_work_without_the_other_block(register: Register) -> None:
+async def test_keystoneservice_works_with_only_a_catalog_or_only_an_account(register: Register) -> None:
     """A row without endpoints; an account without a catalog entry and without roles."""
     bare = register("bare", catalog=catalog())
     alone = register("alone", account=lambda name: account(f"{name}-project"))

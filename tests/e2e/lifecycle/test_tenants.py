@@ -16,7 +16,9 @@ pytestmark = pytest.mark.timeout(900)
 
 @pytest.mark.row("U01", "U10", "R01", "AC06", "AC21", "U21", "AC26")
 @pytest.mark.parametrize("cluster", ["management", "target"])
-async def test_a_tenant_logs_in_rotates_and_leaves_nothing(tenants: Tenants, cluster: str) -> None:
+async def test_tenants_credentials_log_in_and_rotate_and_deleting_the_orders_leaves_nothing(
+    tenants: Tenants, cluster: str
+) -> None:
     tenant = tenants(cluster=cluster)
     user, credential, keystone = tenant.user, tenant.credential, tenant.stage.keystone
     credential.spec["rotation"] = {"gracePeriod": "1s"}

@@ -36,7 +36,7 @@ async def test_vhost_works_from_either_cluster_and_its_deletion_leaves_nothing(b
 
 
 @pytest.mark.row("Q09")
-async def test_an_old_user_stays_while_it_is_connected_until_a_higher_generation_is_declared(bus):
+async def test_connected_old_broker_user_is_kept_until_the_spec_raises_the_generation(bus):
     order = await bus.ready(rotation={"gracePeriod": "2s"})
     first = await order.url()
     since = (await order.reads("Ready", "AllReady"))["lastTransitionTime"]

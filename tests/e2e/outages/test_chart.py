@@ -69,7 +69,9 @@ async def test_rollback_after_a_refused_uninstall_restores_the_same_values_and_d
     await order.gone()
 
 
-async def test_an_upgrade_brings_definitions_up_to_date(product: Installed, place: Place) -> None:
+async def test_helm_upgrade_updates_the_crds_and_leaves_existing_orders_unchanged(
+    product: Installed, place: Place
+) -> None:
     """Upgrades from a chart whose definition lacks a column. Existing orders are unchanged."""
     order = await place("chart").place()
     ready = await order.is_ready()
@@ -90,7 +92,9 @@ async def test_an_upgrade_brings_definitions_up_to_date(product: Installed, plac
     assert await order.live() == ready
 
 
-async def test_an_upgrade_moves_the_orders_to_one_pod_and_back(product: Installed, place: Place) -> None:
+async def test_orders_stay_served_through_a_helm_upgrade_to_standalone_mode_and_back(
+    product: Installed, place: Place
+) -> None:
     """Helm creates the new Deployments while the old pods still run, so each successor is started first."""
     one_pod = merged(product.values, STANDALONE)
     earlier = await place("chart").place()

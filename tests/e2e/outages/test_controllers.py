@@ -117,7 +117,7 @@ async def test_overdue_refresh_of_an_endpoint_is_requested_from_korc_again(
 
 
 @pytest.mark.row("S13", "C10")
-async def test_undeclared_children_are_deleted_and_their_block_waits_until_they_are_gone(
+async def test_catalog_and_account_are_not_ready_until_children_removed_from_the_spec_are_gone(
     real_stack: Stage, register: Register
 ) -> None:
     """The spec changes while the controllers are down. Both blocks report their wait, then become Ready."""

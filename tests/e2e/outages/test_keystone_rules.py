@@ -70,7 +70,7 @@ async def test_refused_password_is_not_retried_and_rotating_the_user_fixes_it(re
     assert await tenant.credential.logs_in()
 
 
-async def test_passwords_are_due_before_they_expire(tenants, register):
+async def test_password_rotation_is_scheduled_before_keystone_expires_the_password(tenants, register):
     tenant, rotation = tenants(), {"mode": "Scheduled"}
     service = register(
         account=lambda name: account(name, "member", credentialType="ApplicationCredential", rotation=rotation)

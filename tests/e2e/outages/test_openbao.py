@@ -131,7 +131,7 @@ async def test_expired_client_certificate_is_reported_and_its_replacement_is_pic
 
 
 @pytest.mark.row("M16", "M27")
-async def test_ten_reconciliations_and_a_restart_create_no_user_and_write_nothing(
+async def test_repeated_resyncs_and_a_worker_restart_create_no_database_user_and_write_nothing(
     real_stack: Stage, ground: Estate
 ) -> None:
     order = await ground.database(unique("steady")).place()

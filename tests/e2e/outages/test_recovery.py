@@ -28,7 +28,7 @@ SERVED = {"namespace": "team-ext", "plane": Plane("cp-ext", "openstack-ext")}
 
 
 @pytest.mark.parametrize("korc", ["has a token", "has no token"])
-async def test_every_order_recovers_within_two_minutes(
+async def test_every_order_recovers_within_two_minutes_after_a_keystone_outage(
     real_stack: Stage, tenants: Tenants, register: Callable[..., Service], entries: Callable[..., Entry], korc: str
 ) -> None:
     """With a token, K-ORC gives up on a failed write. Without one it repeats the login, with pauses up to 1,000 s."""

@@ -23,7 +23,7 @@ async def reads(stage: Stage, reason: str) -> None:
     await until(reported, lambda found: found == reason, 180)
 
 
-async def test_wrong_ca_fails_the_planes_probe_despite_korcs_cache_and_is_not_delivered(real_stack, tmp_path):
+async def test_wrong_ca_makes_the_plane_not_ready_despite_korcs_cache_and_is_not_delivered(real_stack, tmp_path):
     async def trusts(certificate):
         change = {"stringData": {"cacert": certificate.read_text()}}
         await kube.patch(real_stack.stack, "management", "secrets", PLANE.namespace, "keystone-admin-cloud", change)

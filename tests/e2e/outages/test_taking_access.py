@@ -23,7 +23,7 @@ async def shell(real_stack, tmp_path):
     await shell.run(f"kubectl delete {SAMPLES}")
 
 
-async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, shell):
+async def test_each_documented_way_of_taking_access_away_ends_that_access(real_stack, shell):
     user, credential = (
         Ordered(real_stack, kind, name, "team-ext", "management", PLANE, {})
         for kind, name in (("KeystoneUser", "shop-owner"), ("KeystoneApplicationCredential", "shop-app"))

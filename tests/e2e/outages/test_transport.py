@@ -88,7 +88,7 @@ async def test_orders_recover_from_an_outage_without_adopting_foreign_projects(r
 
 
 @pytest.mark.row("P05")
-async def test_missing_right_to_clear_a_latched_error_is_reported_and_granting_it_recovers(
+async def test_missing_right_to_clear_a_terminal_korc_error_is_reported_until_it_is_granted(
     real_stack: Stage, place: Place
 ) -> None:
     await warm(real_stack, place)

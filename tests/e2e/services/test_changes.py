@@ -53,7 +53,7 @@ async def paused(stage: Stage, service: Service, value: str | None) -> None:
 
 
 @pytest.mark.row("S13", "A12")
-async def test_block_readded_under_another_name_gets_new_keystone_resources(
+async def test_account_and_catalog_readded_under_another_name_get_new_keystone_resources(
     real_stack: Stage, register: Register
 ) -> None:
     """K-ORC would permanently refuse a changed reference and rename the rest in place. Neither may happen."""

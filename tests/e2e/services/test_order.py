@@ -144,7 +144,9 @@ async def test_orders_of_one_name_in_two_namespaces_are_independent(register: Re
 
 
 @pytest.mark.row("S09")
-async def test_the_longest_name_is_served(real_stack: Stage, register: Register) -> None:
+async def test_keystoneservice_with_a_name_of_63_characters_becomes_ready_and_can_log_in(
+    real_stack: Stage, register: Register
+) -> None:
     fits = register(
         name=f"{unique('a.b')}.".ljust(63, "x"), catalog=catalog("public"),
         account=account(unique("fits"), "member", userName=unique("fits")),

@@ -102,7 +102,7 @@ async def test_each_failure_of_an_external_keystone_has_its_own_reason_and_recov
 
 
 @pytest.mark.row("S24")
-async def test_latched_error_is_cleared_on_every_kind_of_child(real_stack: Stage, register: Register) -> None:
+async def test_terminal_korc_error_is_cleared_on_every_kind_of_child(real_stack: Stage, register: Register) -> None:
     """The account has a domain of its own. Imports and assignments are included, and the order is Ready again."""
     domain = await real_stack.keystone.create("domains", name=unique("domain"))
     service = register(
@@ -127,7 +127,7 @@ async def test_latched_error_is_cleared_on_every_kind_of_child(real_stack: Stage
         await real_stack.keystone.delete("domains", domain["id"])
 
 
-async def test_latched_error_of_an_imported_group_is_cleared(real_stack, tenants):
+async def test_terminal_korc_error_of_an_imported_group_is_cleared(real_stack, tenants):
     tenant = tenants()
     people = tenant.for_group()
     await tenant.ready(tenant.project, people)

@@ -31,7 +31,7 @@ async def makes_another(tenant: Tenant) -> int:
 
 
 @pytest.mark.row("AC01", "AC07", "AC16")
-async def test_generations_overlap_and_an_expiring_credential_is_replaced_by_one_without_expiry(
+async def test_old_credential_outlives_a_rotation_and_ending_the_schedule_gives_one_without_expiry(
     tenants: Tenants,
 ) -> None:
     tenant = tenants()

@@ -38,7 +38,7 @@ async def test_leftover_user_cannot_be_renamed_to_a_reserved_name_by_a_new_order
     assert (await real_stack.keystone.request("GET", f"/users/{id_}"))["user"]["name"] == user.name
 
 
-async def test_the_former_teams_password_ends_when_the_next_team_orders_the_user(real_stack):
+async def test_former_teams_password_stops_working_when_the_next_team_orders_the_same_user(real_stack):
     here, plane, team = real_stack.stack, Plane(unique("cp"), unique("plane")), unique("team")
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": team}}
     spec = {"services": {"keystone": {"mode": "Managed"}}, "infrastructure": {"database": {"host": "db"}}}

@@ -116,12 +116,14 @@ async def test_every_example_is_admitted_by_a_real_api_server(shell: Shell) -> N
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-async def test_every_command_of_the_page_runs(page: Path, shell: Shell, tenant: Shell, demonstration: None) -> None:
+async def test_every_shell_command_in_a_docs_page_runs_successfully(
+    page: Path, shell: Shell, tenant: Shell, demonstration: None
+) -> None:
     reader = tenant if page in FOR_TENANTS else shell
     await reader.follow(steps(page))
 
 
-async def test_the_pages_of_the_kinds_print_what_they_show(
+async def test_commands_in_each_kinds_docs_page_print_the_output_shown_there(
     tenant: Shell, service_owner: Shell, demonstration: None
 ) -> None:
     """Each page orders and deletes its own example, so they can run side by side."""
@@ -139,7 +141,7 @@ async def test_the_tenants_tutorial_runs_in_one_shell(tenant: Shell) -> None:
     assert output.endswith("refused, as it should be\n")
 
 
-def test_the_page_of_each_kind_shows_its_deletion() -> None:
+def test_docs_page_of_each_kind_shows_a_kubectl_delete_with_its_output() -> None:
     for page in ORDER_KINDS:
         kinds = {order["kind"].lower() for block in manifests(page) for order in yaml.safe_load_all(block.text)}
         assert page.stem in kinds

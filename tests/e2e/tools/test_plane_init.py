@@ -149,7 +149,7 @@ async def test_unknown_role_is_refused_and_an_internal_interface_gets_a_warning(
     assert (printed.code, "Did you mean 'member'?" in printed.err) == (1, True), printed
 
 
-async def test_the_output_keeps_the_namespaces_of_the_live_plane_or_warns(admin, tmp_path):
+async def test_plane_init_keeps_the_live_planes_namespaces_on_request_and_otherwise_warns(admin, tmp_path):
     here = admin.stage.stack
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": unique("kept")}}
     place = ("-n", namespace["metadata"]["name"], "--without-secret")
@@ -171,7 +171,7 @@ async def test_the_output_keeps_the_namespaces_of_the_live_plane_or_warns(admin,
         await Shell(admin.stage, tmp_path).run(f"kubectl -n {place[1]} delete controlplane mine")
 
 
-async def test_the_pages_commands_make_an_unrestricted_credential(real_stack, tmp_path):
+async def test_documented_commands_create_an_unrestricted_application_credential_for_the_admin(real_stack, tmp_path):
     (commands,) = [block for block in blocks(ROOT / "docs/how-to/planes.md", "sh") if "password=" in block.text]
     api = real_stack.keystone
     try:

@@ -51,7 +51,7 @@ async def test_deletion_waits_while_the_broker_has_zero_replicas_and_then_leaves
 
 
 @pytest.mark.row("Q19", "Q14")
-async def test_users_that_the_operator_has_released_without_deleting_them_are_removed(bus):
+async def test_broker_user_whose_child_vanished_at_zero_replicas_is_still_removed_by_the_teardown(bus):
     order = await bus.ready(passwordGeneration=3)
     url = await order.url()
     await bus.edit_cluster({"spec": {"replicas": 0}})

@@ -43,7 +43,7 @@ async def test_objects_lost_in_the_broker_are_declared_again_without_a_rotation(
 
 
 @pytest.mark.row("Q30")
-async def test_a_narrowed_permission_is_declared_again(bus):
+async def test_resync_restores_a_broker_permission_that_was_restricted_by_hand(bus):
     order = await bus.ready()
     path = f"/permissions/{order.vhost}/{order.vhost}-v1"
     await bus.api("PUT", path, {"configure": "^$", "write": "^$", "read": "^$"})

@@ -78,7 +78,9 @@ async def test_run_starts_without_arguments_or_timeouts_and_with_unlimited_retri
     assert not started.workflow_run_timeout.seconds
 
 
-async def test_a_new_order_of_the_same_name_is_served_by_the_same_id(temporal_env: WorkflowEnvironment) -> None:
+async def test_signal_after_a_terminated_run_starts_a_new_run_under_the_same_workflow_id(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     client, ref = temporal_env.client, fresh()
     signaller = TemporalSignaller(client, QUEUE)
     await signaller.send_signal(ref, PLANE)
@@ -131,7 +133,9 @@ async def test_open_runs_lists_and_counts_only_running_workflows_of_the_kind(tem
     assert await signaller.count_open_runs("KeystoneProject") == len(seen)
 
 
-async def test_signal_to_a_missing_temporal_namespace_raises_not_taken(temporal_env: WorkflowEnvironment) -> None:
+async def test_signal_to_a_missing_temporal_namespace_raises_a_not_accepted_error(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     where = temporal_env.client.service_client.config.target_host
     nowhere = await Client.connect(where, namespace="no-such-namespace")
     with pytest.raises(NotAccepted, match="NOT_FOUND"):

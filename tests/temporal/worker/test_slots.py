@@ -152,7 +152,7 @@ async def test_burst_of_steps_stays_within_the_concurrency_window(temporal_env: 
         assert set(results) <= set(range(1, SHARE + 1))
 
 
-async def test_only_admit_and_finishing_activities_bypass_a_full_concurrency_window(
+async def test_only_the_admit_activity_and_finishing_activities_run_while_the_step_limit_is_reached(
     temporal_env: WorkflowEnvironment,
 ) -> None:
     begun, go_on = asyncio.Queue[None](), asyncio.Event()
@@ -184,7 +184,7 @@ async def test_only_admit_and_finishing_activities_bypass_a_full_concurrency_win
         await first.result()
 
 
-async def test_free_activity_slots_are_reported_beside_free_workflow_slots(temporal_env: WorkflowEnvironment) -> None:
+async def test_metrics_show_free_slots_for_both_activities_and_workflows(temporal_env: WorkflowEnvironment) -> None:
     metrics = CoreMetrics()
     runtime = Runtime(telemetry=TelemetryConfig(metrics=metrics.config))
     measured = await Client.connect(temporal_env.client.service_client.config.target_host, runtime=runtime)

@@ -21,7 +21,9 @@ def settings_for(env: WorkflowEnvironment, namespace: str = "default") -> Connec
     return ConnectionSettings(temporal_address=address, temporal_namespace=namespace)
 
 
-async def test_connects_and_finds_the_search_attributes(temporal_env: WorkflowEnvironment) -> None:
+async def test_client_connects_to_temporal_and_the_search_attribute_check_passes(
+    temporal_env: WorkflowEnvironment,
+) -> None:
     client = await connect(settings_for(temporal_env), identity="test")
     assert client.identity == "test"
     await check_search_attributes(client)

@@ -116,7 +116,7 @@ async def test_signal_without_a_trace_header_starts_a_new_trace(temporal_env: Wo
     assert second.context.trace_id != signal_trace
 
 
-async def test_retries_stay_in_the_trace_and_only_failures_are_errors(
+async def test_activity_retries_share_one_trace_and_only_real_failures_get_an_error_span(
     temporal_env: WorkflowEnvironment, told: Told
 ) -> None:
     benign = ApplicationError(

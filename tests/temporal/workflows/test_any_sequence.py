@@ -89,7 +89,7 @@ async def comes_to(flow: Flow, holds: Callable[[], object]) -> None:
 
 
 @pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.prove) for seed in (3, 4, 5))])
-async def test_status_matches_the_world_and_deletion_completes_after_random_events(serve: Serve, seed: int) -> None:
+async def test_after_random_events_the_status_is_correct_and_the_deletion_completes(serve: Serve, seed: int) -> None:
     world = FakeWorld(f"any-{seed}")
     fate = Fate(world, seed)
     async with serve(world) as flow:

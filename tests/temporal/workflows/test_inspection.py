@@ -9,7 +9,7 @@ from tests.temporal.workflows.test_annotations import RESYNC, reconciled
 from workflows.reconcile.question import Inspected, Inspecting
 
 
-async def test_only_a_resync_inspects_keystone_and_the_update_returns_the_result(serve: Serve) -> None:
+async def test_only_a_resync_checks_keystone_for_manual_changes_and_it_returns_the_result(serve: Serve) -> None:
     world = FakeWorld("asked")
     world.at_rest = True
     world.inspect = slow_answer("DisabledInKeystone")
@@ -22,7 +22,7 @@ async def test_only_a_resync_inspects_keystone_and_the_update_returns_the_result
     assert world.condition("ProjectReady")["reason"] == "DisabledInKeystone"
 
 
-async def test_postponed_resync_stays_pending_until_the_inspection_has_its_result(serve: Serve) -> None:
+async def test_postponed_resync_stays_pending_until_keystone_has_been_checked(serve: Serve) -> None:
     def postponed(request: Inspecting) -> Inspected:
         return Inspected(verdicts=request.verdicts, question=request.question)
 

@@ -63,7 +63,7 @@ async def test_new_order_edited_before_its_status_is_written_is_read_again(serve
         ]
 
 
-async def test_a_reconciliation_that_changes_nothing_costs_at_most_16_events(serve: Serve) -> None:
+async def test_reconciliation_that_changes_nothing_adds_at_most_16_history_events(serve: Serve) -> None:
     world = FakeWorld("no-change")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -213,7 +213,7 @@ async def test_step_error_is_reported_on_its_condition_and_clears_after_a_retry(
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
-async def test_refusal_to_clear_a_latched_error_has_its_own_reason(serve: Serve) -> None:
+async def test_forbidden_clearing_of_a_terminal_korc_error_is_reported_with_its_own_reason(serve: Serve) -> None:
     world = FakeWorld("unlatch-refused")
     world.find = ClusterError("clearing", 403, payloads.TRANSPORT_RETRY_FAILED, "no right to patch projects/status")
     async with serve(world) as flow:

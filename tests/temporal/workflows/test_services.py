@@ -57,7 +57,7 @@ def steps_since(world: FakeWorld, mark: int = 0) -> list[str]:
 # -- reconciliation ---------------------------------------------------------------------------------------------
 
 
-async def test_a_new_order_runs_every_step_within_forty_events(serve: Serve) -> None:
+async def test_new_order_runs_every_step_within_40_history_events(serve: Serve) -> None:
     world = ServiceWorld("new")
     world.generation = 3
     world.order(finalized=False)
@@ -71,7 +71,7 @@ async def test_a_new_order_runs_every_step_within_forty_events(serve: Serve) -> 
 
 
 @pytest.mark.row("S20")
-async def test_the_blocks_are_provisioned_side_by_side_and_reported_in_one_write(serve: Serve) -> None:
+async def test_catalog_and_account_are_provisioned_concurrently_and_reported_in_one_write(serve: Serve) -> None:
     world = ServiceWorld("side-by-side")
     catalog, account = Stop(), Stop()
     world.hold = {"provision_catalog": catalog, "provision_account": account}
@@ -89,7 +89,7 @@ async def test_the_blocks_are_provisioned_side_by_side_and_reported_in_one_write
 
 
 @pytest.mark.row("S20", "C11")
-async def test_error_in_one_block_does_not_affect_the_other_blocks_status(serve: Serve) -> None:
+async def test_catalog_error_does_not_affect_the_accounts_status(serve: Serve) -> None:
     world = ServiceWorld("one-fails")
     world.catalog = ClusterError("applying Service", 403, "Forbidden", "no right")
     async with serve(world) as flow:
@@ -128,7 +128,7 @@ async def test_account_error_still_reports_the_status_fields_known_so_far(serve:
 
 @pytest.mark.row("S20")
 @pytest.mark.parametrize("which", ["catalog", "account"])
-async def test_order_changed_under_one_block_is_reconciled_again_after_the_other_block_ends(
+async def test_order_changed_during_one_step_is_reconciled_again_only_after_the_parallel_step_ends(
     serve: Serve, which: str
 ) -> None:
     world = ServiceWorld(f"moved-{which}")
@@ -183,7 +183,7 @@ async def test_nothing_is_published_before_the_user_can_log_in(serve: Serve) -> 
 
 
 @pytest.mark.row("S03", "S22")
-async def test_step_of_an_undeclared_block_still_runs_in_every_reconciliation(serve: Serve) -> None:
+async def test_account_step_still_runs_if_the_spec_has_no_account(serve: Serve) -> None:
     """A child of it may come back out of a backup, and a step that is left out would not see it."""
     world = ServiceWorld("catalog-only", "catalog")
     async with serve(world) as flow:
@@ -214,7 +214,7 @@ async def test_step_of_an_undeclared_block_still_runs_in_every_reconciliation(se
 
 
 @pytest.mark.row("S07", "S13")
-async def test_block_removed_from_a_frozen_order_is_deleted_once_consent_returns(serve: Serve) -> None:
+async def test_account_removed_from_a_frozen_order_is_deleted_once_consent_returns(serve: Serve) -> None:
     world = ServiceWorld("frozen-edit")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -283,7 +283,7 @@ async def test_unchanged_ready_order_is_reconciled_with_one_activity_and_no_writ
 
 
 @pytest.mark.row("T02")
-async def test_resync_now_returns_the_verdicts_of_both_blocks(serve: Serve) -> None:
+async def test_resync_update_returns_the_verdicts_of_catalog_and_account(serve: Serve) -> None:
     world = ServiceWorld("resync")
     world.account = HELD
     async with serve(world) as flow:
@@ -298,7 +298,7 @@ async def test_resync_now_returns_the_verdicts_of_both_blocks(serve: Serve) -> N
 
 
 @pytest.mark.row("P16")
-async def test_paused_order_reports_the_pause_and_both_blocks(serve: Serve) -> None:
+async def test_paused_order_reports_the_pause_and_the_state_of_catalog_and_account(serve: Serve) -> None:
     world = ServiceWorld("paused")
     world.account = HELD
     async with serve(world) as flow:

@@ -224,7 +224,7 @@ async def test_unreadable_plane_does_not_count_as_deleted(serve: Serve) -> None:
         assert world.count("release") == 0
 
 
-async def test_a_re_created_order_is_served_by_the_same_id(serve: Serve) -> None:
+async def test_recreated_order_is_served_under_the_same_workflow_id(serve: Serve) -> None:
     world = FakeWorld("re-created")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -254,7 +254,7 @@ async def test_run_continues_with_an_order_that_was_replaced_between_reconciliat
         assert (await flow.handle.describe()).run_id == first
 
 
-async def test_a_teardown_re_enters_provisioning_for_a_re_created_order(serve: Serve) -> None:
+async def test_teardown_workflow_returns_to_provisioning_if_the_order_is_recreated(serve: Serve) -> None:
     world = FakeWorld("replaced-in-teardown")
     world.remove = FakeWorld.left(LEFT)
     async with serve(world) as flow:

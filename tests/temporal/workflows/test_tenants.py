@@ -52,7 +52,7 @@ async def test_scheduled_dates_trigger_reconciliations_across_worker_restarts(
 
 
 @pytest.mark.row("U12")
-async def test_changed_clock_is_noticed_within_a_day(serve: Serve) -> None:
+async def test_distant_rotation_date_is_rechecked_within_a_day_in_case_the_clock_changed(serve: Serve) -> None:
     world = UserWorld("clock")
     world.date = in_hours(720)
     async with serve(world) as flow:

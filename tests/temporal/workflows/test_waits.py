@@ -115,7 +115,7 @@ async def test_polls_of_a_waiting_step_slow_down_to_three_minutes(serve: Serve, 
         assert world.count("admit") == 1
 
 
-async def test_polls_of_a_ready_order_slow_down_to_three_minutes(serve: Serve) -> None:
+async def test_polls_of_a_ready_order_whose_step_requests_them_slow_down_to_three_minutes(serve: Serve) -> None:
     world = FakeWorld("successor")
     world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"requeue_after": 10}))
     async with serve(world) as flow:
@@ -152,7 +152,9 @@ async def test_distant_expiry_date_causes_a_daily_reconciliation(serve: Serve) -
 
 
 @pytest.mark.parametrize("end", ["resync", "annotation", "edit", "progress"])
-async def test_an_old_collision_is_checked_every_two_hours(serve: Serve, end: str) -> None:
+async def test_day_old_collision_is_polled_every_two_hours_until_a_resync_edit_or_progress(
+    serve: Serve, end: str
+) -> None:
     world = FakeWorld("collides")
     world.find = waiting("taken", reason="ProjectCollision")
     state = RunState(verdicts=(world.find.verdict,), stuck_since=datetime.now(UTC) - timedelta(days=1))
@@ -170,7 +172,7 @@ async def test_an_old_collision_is_checked_every_two_hours(serve: Serve, end: st
         assert (await flow.describe()).next_look_seconds == 10
 
 
-async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edited(
+async def test_day_old_error_is_retried_every_half_hour_until_the_order_is_edited(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world = FakeWorld("old-error")

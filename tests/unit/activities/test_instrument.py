@@ -43,7 +43,7 @@ def test_metrics_have_the_expected_names_labels_and_buckets(told: Told) -> None:
         ("KeystoneProjectProvision", "ProjectReady"),
     ],
 )
-def test_an_error_is_counted_by_block_and_condition(told: Told, block: str, condition_type: str) -> None:
+def test_step_error_is_counted_under_its_step_and_condition_labels(told: Told, block: str, condition_type: str) -> None:
     change = Change(told)
     with pytest.raises(ApplicationError), at_boundary(), instrument(DECLARED[block]):
         raise ClusterError("reading it", 503, "ServiceUnavailable", "")

@@ -89,7 +89,9 @@ async def test_fields_without_effect_are_ignored(server: ScriptedOpenBao, tmp_pa
         ({}, {"token": [TOKEN]}, "token is not a string"),
     ],
 )
-async def test_an_unusable_field_is_named(server: ScriptedOpenBao, cluster: Object, user: Object, words: str) -> None:
+async def test_unusable_kubeconfig_field_is_named_in_the_error_without_leaking_the_token(
+    server: ScriptedOpenBao, cluster: Object, user: Object, words: str
+) -> None:
     with pytest.raises(BadKubeconfig, match="the kubeconfig of cluster edge") as refused:
         await target(config(server, cluster, user))
     assert words in str(refused.value)
@@ -139,7 +141,7 @@ async def test_id_token_of_an_auth_provider_is_used(server: ScriptedOpenBao, tmp
     await logs_in(server, await connect_management(tmp_path / "config"), "a.e30.c")
 
 
-async def test_a_pods_token_is_read_again(
+async def test_pods_token_file_is_reread_and_the_old_token_is_kept_if_the_file_is_empty(
     server: ScriptedOpenBao, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(kubeconfig, "SERVICE_ACCOUNT", tmp_path)
@@ -187,7 +189,7 @@ def test_invalid_namespace_list_refuses_the_cluster_registration(lists: dict[str
     assert words in str(refused.value)
 
 
-async def test_a_credential_rotation_does_not_block_an_uninstall(server: ScriptedOpenBao, tmp_path: Path) -> None:
+async def test_credentialrotation_object_does_not_block_an_uninstall(server: ScriptedOpenBao, tmp_path: Path) -> None:
     async with scripted.serving() as (home, _):
         for plural in ("credentialrotations", "keystoneprojects"):
             home.of(plural).objects = [{"metadata": {"namespace": "team-a", "name": "one"}}]

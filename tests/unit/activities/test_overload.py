@@ -66,7 +66,7 @@ async def test_retry_after_of_a_cold_cache_or_an_invalid_value_does_not_pause_ot
         assert (await cluster.list(SECRET))["items"] == []
 
 
-async def test_600_open_watches_leave_room_for_a_request() -> None:
+async def test_request_still_succeeds_while_600_watches_are_open() -> None:
     raise_file_limit()
     async with serving() as (server, cluster):
         server.usual = saying(("ADDED", order()), then=silent)

@@ -139,7 +139,9 @@ async def test_plugin_failure_is_explained_without_quoting_its_output(
     assert TOKEN not in str(refused.value)
 
 
-async def test_an_unattended_plugin_has_a_time_limit(plugin: Plugin, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_login_plugin_times_out_if_no_person_is_there_to_answer_it(
+    plugin: Plugin, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(plugins, "UNATTENDED_SECONDS", 0.05)
     with pytest.raises(plugins.PluginFailed, match="it did not end within"):
         await plugins.log_in(plugin.user(command="sleep", args=["600"])["exec"], None, Path(), person=False)
@@ -161,7 +163,9 @@ async def test_plugin_prompts_on_the_terminal_and_not_in_the_programs_log(
 
 
 @pytest.mark.parametrize("reader", ["person", "program"])
-def test_without_a_terminal_the_prompt_reaches_stderr_only_for_a_person(plugin: Plugin, reader: str) -> None:
+def test_without_a_terminal_a_plugins_prompt_reaches_stderr_for_a_person_but_not_a_program(
+    plugin: Plugin, reader: str
+) -> None:
     command = [sys.executable, "-c", LOG_IN, json.dumps(plugin.user()), reader]
     done = subprocess.run(command, env=ENVIRONMENT, input=b"", capture_output=True, start_new_session=True, check=True)
     assert (PROMPT in done.stderr.decode()) == (reader == "person")

@@ -32,7 +32,7 @@ class Counting(FakeApiServer):
         return {"read": self.count}
 
 
-async def test_callers_share_a_read_only_if_it_was_sent_after_their_given_time() -> None:
+async def test_cached_read_is_shared_only_with_callers_that_accept_its_age() -> None:
     server, begun = Counting(), time.monotonic()
     first, second = (asyncio.create_task(server.reads.after(begun, *PLANE)) for _ in range(2))
     await asyncio.sleep(0)

@@ -99,7 +99,7 @@ async def test_order_reachable_by_two_registrations_is_served_under_the_older_na
     assert await known.names(ref("other"), "u2") == ("other",)
 
 
-async def test_different_clusters_are_compared_only_once() -> None:
+async def test_check_whether_two_registrations_are_the_same_cluster_is_made_only_once() -> None:
     other = Held({"reporting": "u2"})
     known = names_of(Known({"other": other, "edge-1": Held({"reporting": "u1"})}))
     for _ in range(3):

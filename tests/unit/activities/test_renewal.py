@@ -84,7 +84,7 @@ async def watched(cluster: Cluster) -> object:
 
 
 @clock.virtual
-async def test_requests_and_watches_share_one_renewal_each_time(server: Server) -> None:
+async def test_concurrent_requests_and_watches_share_one_login_renewal_per_expired_token(server: Server) -> None:
     cluster = server.client()
     for count, token in enumerate(("second", "third"), 1):
         server.valid = server.offered = token
@@ -120,7 +120,9 @@ async def test_slow_login_renewal_times_out_a_programs_request_but_not_a_persons
 
 
 @clock.virtual
-async def test_a_changed_current_context_or_server_is_not_followed(server: Server, tmp_path: Path) -> None:
+async def test_login_renewal_does_not_switch_to_a_changed_kubeconfig_context_or_server(
+    server: Server, tmp_path: Path
+) -> None:
     file = tmp_path / "config"
     file.write_text(server.kubeconfig("mine", mine={"token": "first"}))
     cluster = await connect_management(file)

@@ -176,7 +176,9 @@ async def test_a_silent_watch_is_reopened_only_while_it_is_used(
 
 
 @clock.virtual
-async def test_unused_watches_are_limited(server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unused_watches_beyond_the_limit_are_closed(
+    server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(watches, "_MOST_UNUSED", 2)
     shared.subscribe(*PLACE, "10", Listener())
     for namespace in "abcd":

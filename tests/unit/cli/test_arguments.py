@@ -70,7 +70,7 @@ def test_wait_takes_several_orders_or_a_selection() -> None:
     assert selection == Selection(kinds=frozenset({"KeystoneProject", "KeystoneUser"}), labels="x=y,z")
 
 
-def test_get_stays_in_the_namespace_of_the_context_and_list_does_not() -> None:
+def test_get_command_defaults_to_the_contexts_namespace_and_list_to_all_namespaces() -> None:
     assert parsed("get", "c5c3 --context mine") == Selection(namespace="a")
     assert parsed("get", "all -A --context mine") == parsed("list", "--context mine") == Selection()
     assert parsed("get", "planes").kinds == {"ControlPlane"}
@@ -148,7 +148,7 @@ def test_openbao_command_passes_on_its_arguments_and_exit_code() -> None:
     assert (result.exit_code, "/no" in result.stderr) == (1, True)
 
 
-def test_kinds_and_short_names_are_those_of_registry_and_definitions() -> None:
+def test_command_lines_kinds_and_short_names_match_the_registry_and_the_crds() -> None:
     assert set(arguments.KINDS) == set(with_planes(()).resources.values())
     objects = (each for file in FILES.glob("deploy/crds/*.yaml") for each in yaml.safe_load_all(file.read_text()))
     names = [each["spec"]["names"] for each in objects if each["kind"] == "CustomResourceDefinition"]

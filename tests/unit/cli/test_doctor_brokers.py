@@ -49,7 +49,7 @@ class WithBroker:
         (401, {}, "ok", "was not checked"),
     ],
 )
-async def test_only_the_brokers_own_answer_counts_as_an_alarm(status, body, state, text):
+async def test_doctor_reports_a_broker_alarm_only_if_the_broker_itself_reports_one(status, body, state, text):
     async def alarms(_):
         return web.json_response(body, status=status)
 
@@ -61,7 +61,7 @@ async def test_only_the_brokers_own_answer_counts_as_an_alarm(status, body, stat
     assert text in check.text
 
 
-async def test_the_password_is_not_sent_to_a_services_name_from_outside_the_cluster(monkeypatch):
+async def test_outside_the_cluster_doctor_sends_no_password_to_the_brokers_in_cluster_address(monkeypatch):
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     monkeypatch.setattr("activities.clients.rabbitmq.management", lambda *_: pytest.fail("the broker was asked"))
     (check,) = await brokers.checks(WithBroker({}), PLANE, [VHOST])

@@ -26,7 +26,9 @@ from worker.cli.doctor.check import CheckState
         ("2.10.0", CheckState.WARN, "is newer"),
     ],
 )
-def test_a_version_is_compared_by_its_numbers(version: str, state: CheckState, words: str) -> None:
+def test_doctor_compares_versions_numerically_with_the_supported_range(
+    version: str, state: CheckState, words: str
+) -> None:
     (check,) = versions.OPENBAO.checks(version, "server")
     assert check.state is state
     assert words in check.text

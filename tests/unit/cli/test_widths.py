@@ -44,7 +44,7 @@ def test_no_command_or_name_is_broken_across_lines(text: str, whole: str, width:
     assert out.getvalue().split() == ["CredentialReady", "False", *text.format(whole).split()]
 
 
-def test_a_watch_that_begins_without_orders_fits_the_later_ones(monkeypatch, capsys) -> None:
+def test_watch_output_that_starts_empty_fits_later_orders_into_the_terminal_width(monkeypatch, capsys) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     printer = watch.EventPrinter([], "text", "")
     for _ in range(2):

@@ -166,7 +166,7 @@ def test_commands_in_remedies_name_the_explained_order() -> None:
 
 
 @pytest.mark.parametrize(("reason", "remedies_shown"), [("NamespaceNotAssigned", 1), ("ProjectCollision", 0)])
-def test_a_remedy_is_shown_unless_the_message_has_it(reason: str, remedies_shown: int) -> None:
+def test_explain_prints_a_remedy_only_for_reasons_whose_message_lacks_one(reason: str, remedies_shown: int) -> None:
     conditions = (("ProjectReady", "False", reason, "words"), ("Ready", "False", "NotAllReady", "ProjectReady is not."))
     explained = report._conditions(order().ref, raw(*conditions))
     out = io.StringIO()

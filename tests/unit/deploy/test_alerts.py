@@ -22,7 +22,7 @@ async def test_promtool_accepts_the_alert_rules(tmp_path: Path) -> None:
     assert f"{len(alerts())} rules found" in await promtool("check", "rules", tmp_path / "rules.yaml")
 
 
-async def test_each_alert_fires_when_it_should_and_only_then(tmp_path: Path) -> None:
+async def test_each_alert_passes_promtool_tests_for_firing_and_for_not_firing(tmp_path: Path) -> None:
     shutil.copy(UNIT, tmp_path)
     shutil.copy(ALERTS, tmp_path)
     assert "SUCCESS" in await promtool("test", "rules", tmp_path / UNIT.name)

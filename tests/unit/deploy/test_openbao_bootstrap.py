@@ -126,7 +126,7 @@ def test_changing_the_operators_service_account_leaves_other_logins_unchanged(co
     everything(connection, overwrite=True)
 
 
-def test_new_reviewer_settings_are_written_by_the_next_bootstrap(connection: Connection) -> None:
+def test_changed_token_reviewer_settings_are_written_by_the_next_bootstrap(connection: Connection) -> None:
     everything(connection)
     ca = Path(connection.verify).read_text()
     Bootstrap(connection).auth(Reviewer("https://127.0.0.1:2", ca, JWT), "c5c3-operator", "c5c3-system")
@@ -171,7 +171,7 @@ def test_operator_can_write_roles_only_for_the_connections_of_planes(connection:
     client.delete(path)
 
 
-def test_a_tenants_connection_and_role_are_upserted(connection: Connection) -> None:
+def test_repeated_bootstrap_updates_a_tenants_database_connection_and_keeps_its_role(connection: Connection) -> None:
     everything(connection)
     steps = Bootstrap(connection)
     for address in ("127.0.0.1:1", "127.0.0.1:2"):
@@ -259,7 +259,7 @@ def test_kv_version_1_mount_is_refused(empty: Connection) -> None:
         Bootstrap(empty).secret_engines()
 
 
-def test_settings_of_the_pki_and_of_keystones_database_are_kept(empty: Connection) -> None:
+def test_bootstrap_keeps_custom_pki_and_database_settings_unless_overwrite_is_set(empty: Connection) -> None:
     steps, client, tenant = Bootstrap(empty), empty.client(), Tenant("openstack", "openstack", "127.0.0.1:1")
     role, config = (f"database/mariadb/{part}/keystone-openstack" for part in ("roles", "config"))
     steps.secret_engines()

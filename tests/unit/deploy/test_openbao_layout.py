@@ -27,7 +27,7 @@ def test_every_role_has_its_policy_and_every_policy_its_role() -> None:
     assert used | {"ci-cd-provisioner", layout.BACKUP_DELETION} == set(TEXTS)
 
 
-def test_the_accessor_is_filled_in_everywhere() -> None:
+def test_no_policy_keeps_the_placeholder_for_the_auth_mounts_accessor() -> None:
     assert not any(layout.ACCESSOR in text for text in TEXTS.values())
     with pytest.raises(ValueError, match="setup-auth"):
         layout.policy_texts("")
@@ -47,7 +47,7 @@ def test_a_namespace_reads_credentials_of_its_own_orders_only() -> None:
 
 
 @pytest.mark.parametrize("service", ["keystone", "glance", "placement", "barbican"])
-def test_a_service_reads_its_own_role_without_a_wildcard(service: str) -> None:
+def test_policy_of_an_openstack_service_allows_reading_only_its_own_database_credentials(service: str) -> None:
     assert grants(f"{service}-db-dynamic") == {f"database/mariadb/creds/{service}-{OWN}": {"read"}}
 
 
@@ -65,7 +65,7 @@ def test_tenant_may_delete_an_account_backup_with_its_metadata() -> None:
     assert "delete" not in grants("eso-tenant")[f"kv-v2/metadata/openstack/keystone/{OWN}/+/admin/app-credential"]
 
 
-def test_roles_bind_one_account_each_and_live_as_long_as_their_leases() -> None:
+def test_auth_roles_have_the_expected_names_service_accounts_and_ttls() -> None:
     roles = {role.name: role for role in layout.roles()}
     assert set(roles) == {
         "eso-management",
@@ -91,7 +91,7 @@ def test_operators_role_cannot_be_bound_to_all_namespaces() -> None:
         layout.roles(operator_namespace="*")
 
 
-def test_a_connection_serves_keystone_and_the_orders_of_its_plane() -> None:
+def test_database_connection_allows_the_roles_of_keystone_and_of_the_planes_orders() -> None:
     tenant = layout.Tenant("openstack", "identity", "maria.identity.svc:3306", "key_stone")
     body = tenant.connection("s3cret")
     assert tenant.name == "keystone-identity"

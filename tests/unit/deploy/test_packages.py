@@ -107,7 +107,7 @@ def test_an_objects_own_label_replaces_the_common_one(helm: Helm) -> None:
     assert text.count("release: ") == len(metadata(helm.render(PRODUCT, values)))
 
 
-def test_a_spread_constraint_counts_its_programs_pods_unless_it_has_a_selector(helm: Helm) -> None:
+def test_topology_spread_constraint_without_a_selector_gets_that_of_its_deployment(helm: Helm) -> None:
     zones = {"maxSkew": 1, "topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "DoNotSchedule"}
     racks = {**zones, "topologyKey": "rack", "labelSelector": {"matchLabels": {"team": "a"}}}
     rendered = named(helm.render(PRODUCT, {**NEEDED, "worker": {"topologySpreadConstraints": [zones, racks]}}))
@@ -121,7 +121,7 @@ def test_a_spread_constraint_counts_its_programs_pods_unless_it_has_a_selector(h
     assert (default["topologyKey"], default["labelSelector"]) == ("kubernetes.io/hostname", watcher["selector"])
 
 
-def test_the_gitops_page_has_valid_values_and_reasons(helm: Helm, release: Path) -> None:
+def test_gitops_docs_page_uses_valid_chart_values_and_documented_reasons(helm: Helm, release: Path) -> None:
     examples = {one.get("kind"): one.get("spec") for one in argo.examples()}
     source = examples["Application"]["source"]
     assert examples["HelmRelease"]["values"] == source["helm"]["valuesObject"]

@@ -13,7 +13,9 @@ from tests.support.deploy.helm import ACCESS, DEPLOY, NEEDED, PRODUCT, Helm, Obj
 @pytest.mark.parametrize(
     ("chart", "values"), [(PRODUCT, NEEDED), (ACCESS, {"assignedNamespaces": ["team-a"]})], ids=["product", "access"]
 )
-def test_the_roles_keep_their_labels_and_can_be_left_out(helm: Helm, chart: Path, values: Object) -> None:
+def test_charts_render_the_rbac_roles_for_human_users_unchanged_unless_they_are_disabled(
+    helm: Helm, chart: Path, values: Object
+) -> None:
     roles = named(load(DEPLOY / "rbac" / "people.yaml"))
     rendered = named(helm.render(chart, values))
     for key, role in roles.items():

@@ -340,7 +340,7 @@ def bare(one: Object) -> Object:
     return {**one, "metadata": meta}
 
 
-def test_definitions_and_registrations_stay_after_an_uninstall(helm: Helm) -> None:
+def test_crds_namespaces_and_admission_policies_are_marked_to_survive_a_helm_uninstall(helm: Helm) -> None:
     for rendered in (helm.render(PRODUCT, NEEDED), helm.render(ACCESS, SOME)):
         lasting = re.compile("CustomResourceDefinition|Namespace|ValidatingAdmissionPolicy(Binding)?")
         kept = [one for one in rendered if lasting.fullmatch(one["kind"])]
@@ -373,7 +373,7 @@ def test_custom_account_and_namespace_names_replace_the_defaults_everywhere(helm
     assert all(subject["name"] == "mine" and subject["namespace"] == "elsewhere" for subject in subjects)
 
 
-def test_the_audit_resyncs_with_an_account_of_its_own(helm: Helm) -> None:
+def test_audit_cronjob_has_its_own_service_account_if_the_chart_creates_rbac(helm: Helm) -> None:
     def job(values: Object) -> tuple[list[str], str, set[str]]:
         """The arguments, the account, and the verbs of the audit's own roles."""
         rendered = named(helm.render(PRODUCT, merged({**NEEDED, "audit": {"enabled": True}}, values), namespace="mine"))

@@ -39,7 +39,7 @@ def container(deployment: Object) -> Object:
     return only
 
 
-def test_one_pod_replaces_both_programs_and_the_rest_stays(external, standalone) -> None:
+def test_standalone_mode_replaces_worker_and_watcher_with_one_pod_and_keeps_other_objects(external, standalone) -> None:
     assert standalone.keys() - external.keys() == {POD, ("Service", "c5c3-orders-metrics")}
     assert {kind for kind, _ in external.keys() - standalone.keys()} == {"Deployment", "Service", "PodDisruptionBudget"}
     changed = [key for key in standalone.keys() & external.keys() if standalone[key] != external[key]]
@@ -48,7 +48,7 @@ def test_one_pod_replaces_both_programs_and_the_rest_stays(external, standalone)
     assert standalone[POD]["spec"]["strategy"] == {"type": "Recreate"}
 
 
-def test_the_pod_has_the_settings_of_both_programs(external, standalone) -> None:
+def test_standalone_pod_has_the_environment_variables_of_worker_and_watcher(external, standalone) -> None:
     both = variables(external["Deployment", "c5c3-orders-worker"])
     for name, value in variables(external["Deployment", "c5c3-orders-watcher"]).items():
         if name.startswith("C5C3_"):
@@ -57,7 +57,7 @@ def test_the_pod_has_the_settings_of_both_programs(external, standalone) -> None
     assert variables(standalone[POD]) == {**both, "TMPDIR": "/dev/shm"}
 
 
-def test_the_pod_is_placed_and_confined_like_a_worker(external, standalone) -> None:
+def test_standalone_pod_has_the_workers_scheduling_and_security_settings(external, standalone) -> None:
     def shared(deployment: Object) -> tuple[Object, Object]:
         pod = deployment["spec"]["template"]["spec"]
         return (
@@ -71,7 +71,7 @@ def test_the_pod_is_placed_and_confined_like_a_worker(external, standalone) -> N
     assert shared(standalone[POD]) == shared(external["Deployment", "c5c3-orders-worker"])
 
 
-def test_only_the_metrics_are_offered_to_other_pods(standalone) -> None:
+def test_standalone_pod_exposes_only_its_metrics_port(standalone) -> None:
     labels = standalone[POD]["spec"]["template"]["metadata"]["labels"]
     assert container(standalone[POD])["ports"] == [{"name": "http", "containerPort": 9090}]
     service = standalone["Service", "c5c3-orders-metrics"]
@@ -84,7 +84,7 @@ def test_only_the_metrics_are_offered_to_other_pods(standalone) -> None:
     assert 7233 not in [port["port"] for rule in policy["egress"] for port in rule["ports"]]
 
 
-def test_the_install_page_has_the_values_of_both_modes(helm: Helm) -> None:
+def test_values_in_the_install_docs_render_the_standalone_and_the_external_temporal_mode(helm: Helm) -> None:
     page = ROOT / "docs/how-to/install.md"
     values_file = page.read_text().partition("cat > values.yaml <<END\n")[2].partition("END\n")[0]
     one_pod = yaml.safe_load(values_file.replace("$REGISTRY", "registry.example.com"))
@@ -93,14 +93,14 @@ def test_the_install_page_has_the_values_of_both_modes(helm: Helm) -> None:
     assert ("Deployment", "c5c3-orders-worker") in named(helm.render(PRODUCT, merged(one_pod, temporal)))
 
 
-def test_the_pod_takes_over_only_on_request(helm: Helm, standalone) -> None:
+def test_standalone_pod_gets_the_take_over_flag_only_if_the_chart_value_is_set(helm: Helm, standalone) -> None:
     assert container(standalone[POD])["args"] == ["run"]
     taking = named(helm.render(PRODUCT, {**LEAST, "standalone": {"takeOver": True}}))
     assert container(taking[POD])["args"] == ["run", "--take-over"]
 
 
 @pytest.mark.parametrize("program", ["worker", "watcher"])
-def test_zero_replicas_of_either_program_stop_the_pod(helm: Helm, program: str) -> None:
+def test_zero_worker_or_watcher_replicas_scale_the_standalone_pod_to_zero(helm: Helm, program: str) -> None:
     assert named(helm.render(PRODUCT, {**LEAST, program: {"replicas": 0}}))[POD]["spec"]["replicas"] == 0
 
 

@@ -54,7 +54,7 @@ def test_wheel_has_code_manifests_and_pages_with_links_resolved(site: Path) -> N
         assert contents(site / "c5c3_orders" / folder) == contents(ROOT / folder), folder
 
 
-def test_clients_import_workflows_by_their_plain_names(site: Path) -> None:
+def test_installed_workflows_package_is_importable_under_its_top_level_name(site: Path) -> None:
     found = python(site, "import workflows.keystoneservice.workflow as it; print(it.__file__)")
     assert Path(found).is_relative_to(site)
 

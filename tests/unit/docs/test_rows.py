@@ -27,13 +27,13 @@ def marked() -> dict[str, str]:
     }
 
 
-def test_each_mark_names_a_row(marked: dict[str, str]) -> None:
+def test_every_pytest_row_mark_names_an_id_in_rows_md(marked: dict[str, str]) -> None:
     assert {id_: place for id_, place in marked.items() if id_ not in IDS} == {}
 
 
-def test_each_row_has_a_test(marked: dict[str, str]) -> None:
+def test_every_id_in_rows_md_is_marked_on_a_test(marked: dict[str, str]) -> None:
     assert [id_ for id_ in IDS if id_ not in marked] == []
 
 
-def test_no_id_is_used_for_two_rows() -> None:
+def test_no_id_appears_twice_in_rows_md() -> None:
     assert [id_ for id_ in IDS if IDS.count(id_) > 1] == []

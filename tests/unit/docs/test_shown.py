@@ -101,7 +101,9 @@ def test_output_matches_despite_ids_times_ages_ports_and_layout(on_page: str, pr
         ("", "a warning"),
     ],
 )
-def test_other_words_numbers_and_lines_do_not_match(on_page: str, printed: str) -> None:
+def test_output_with_other_words_numbers_or_lines_does_not_match_the_documented_output(
+    on_page: str, printed: str
+) -> None:
     assert not shown.matches(on_page, printed)
 
 

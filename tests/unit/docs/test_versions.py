@@ -16,7 +16,7 @@ PUBLISHED = "deploy/local/provide/programs.py"
 OPERATORS = "deploy/local/programs/operators/go.mod"
 
 
-def test_the_page_has_the_ranges_and_images_of_the_doctor() -> None:
+def test_docs_list_the_same_supported_versions_and_images_as_the_doctor() -> None:
     documented = {
         name: (supported, tuple(re.findall("`(.+?)`", reads)))
         for name, (supported, _, reads) in TABLE.items()
@@ -38,7 +38,7 @@ def test_the_page_has_the_ranges_and_images_of_the_doctor() -> None:
         ("Helm", "deploy/local/programs/helm/go.mod", "helm.sh/helm/v3 v"),
     ],
 )
-def test_the_tested_version_is_the_pinned_one(system: str, file: str, prefix: str) -> None:
+def test_version_documented_as_tested_is_the_one_pinned_in_the_repository(system: str, file: str, prefix: str) -> None:
     versions = re.findall(r"\d[\d.]*\d", TABLE[system][1])
     assert any(re.search(re.escape(prefix + each) + r"\b", (ROOT / file).read_text()) for each in versions)
 

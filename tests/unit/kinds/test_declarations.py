@@ -76,7 +76,7 @@ def test_references_by_shared_fields_link_only_orders_of_one_namespace_and_clust
     assert links.update(credential, None) == {role}
 
 
-def test_children_of_one_kind_on_two_clusters_need_a_name() -> None:
+def test_declaring_children_of_one_kind_on_two_clusters_without_a_name_raises_an_error() -> None:
     children = (Children(SECRET), Children(SECRET, Beside.ORDER))
     assert replace(KIND, children=children, resource=replace(KIND.resource, on_targets=False)).delivers
     with pytest.raises(ValueError, match="needs a `name`"):
@@ -121,7 +121,7 @@ async def answer_request(ctx: StepContext) -> Decision:
     return Decision(verdict=Verdict(type="Ready", status=True, reason="Answered", message=ctx.inputs.ref.name))
 
 
-async def test_a_kind_may_have_no_plane_no_finalizer_and_only_the_condition_ready() -> None:
+async def test_kind_without_plane_finalizer_or_own_conditions_is_admitted_reported_and_signalled() -> None:
     registry, server, ref = Registry(SimpleNamespace(kind=REQUESTS)), FakeApiServer(), OrderRef.parse("Request:a/b")
     clusters = Clusters(server, "clusters")
     runner = StepRunner(clusters, OpenBao(), registry, Functions(sys.modules[__name__]))
@@ -141,6 +141,6 @@ async def test_a_kind_may_have_no_plane_no_finalizer_and_only_the_condition_read
     assert signalled == [ref]
 
 
-def test_a_declaration_without_its_function_is_refused_at_the_start() -> None:
+def test_declared_step_without_a_function_raises_an_error_at_startup() -> None:
     with pytest.raises(ValueError, match="Request: no function"):
         StepRunner(Clusters(FakeApiServer(), ""), OpenBao(), Registry(SimpleNamespace(kind=REQUESTS)), Functions())

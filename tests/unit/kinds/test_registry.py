@@ -25,7 +25,7 @@ def verbs(cluster: str, resource: Kind, sub: str = "") -> set[str]:
 
 
 @each_kind
-def test_the_definition_has_the_fields_of_the_model(kind: OrderKind) -> None:
+def test_each_kinds_crd_has_the_same_spec_fields_as_its_model(kind: OrderKind) -> None:
     (crd,) = load(ROOT / f"deploy/crds/{kind.resource.plural}.yaml")
     definition = crd["spec"]
     assert definition["names"]["kind"] == kind.name
@@ -34,7 +34,7 @@ def test_the_definition_has_the_fields_of_the_model(kind: OrderKind) -> None:
 
 
 @each_kind
-def test_the_rights_cover_orders_and_children(kind: OrderKind) -> None:
+def test_operators_rbac_rights_cover_each_kinds_orders_and_children(kind: OrderKind) -> None:
     for cluster in ("management", "target") if kind.on_targets else ("management",):
         assert verbs(cluster, kind.resource) >= {"get", "list", "watch"}
         assert ("update" in verbs(cluster, kind.resource)) == bool(kind.removal), "only a finalizer needs it"
@@ -71,7 +71,7 @@ def test_every_kind_that_delivers_a_secret_can_be_revoked() -> None:
     assert [kind.name for kind in REGISTRY if kind.delivers and not kind.cutoffs] == []
 
 
-def test_every_function_implements_a_declaration_of_a_served_kind() -> None:
+def test_every_registered_activity_function_is_declared_by_a_served_kind() -> None:
     declared = set()
     for kind in with_planes(()):
         stages = kind.removal.stages if kind.removal else ()

@@ -37,7 +37,7 @@ def test_watch_is_counted_once_in_the_audit_log(tmp_path: Path) -> None:
     assert [request.verb for request in log.since(0)] == ["watch", "get"]
 
 
-def test_audit_log_returns_only_complete_entries_after_the_mark(tmp_path: Path) -> None:
+def test_audit_log_returns_only_complete_entries_written_after_a_saved_position(tmp_path: Path) -> None:
     log = _log(tmp_path, _entry("1"))
     mark = log.mark()
     with log.path.open("a") as end:

@@ -9,7 +9,7 @@ from tests.scale.site import specs
 from workflows.registry import REGISTRY
 
 
-def test_scale_set_has_an_order_of_every_kind_except_three() -> None:
+def test_scale_benchmark_covers_every_kind_except_vhost_catalog_entry_and_rotation() -> None:
     """A vhost needs a broker, a catalog entry is half a KeystoneService, and a rotation has no children."""
     left_out = {"RabbitMQVhost", "KeystoneCatalogEntry", "CredentialRotation"}
     assert specs("any").keys() == REGISTRY.resources.keys() - left_out
@@ -28,6 +28,8 @@ def test_report_fits_a_growth_exponent_to_each_figure() -> None:
 @pytest.mark.parametrize(
     ("limit", "growth", "kept"), [(13, None, True), (0, None, False), (None, 1.4, True), (None, 1.2, False)]
 )
-def test_limit_is_checked_at_every_size(limit: float | None, growth: float | None, kept: bool) -> None:
+def test_report_marks_a_figure_as_missed_if_it_exceeds_its_limit_at_any_size(
+    limit: float | None, growth: float | None, kept: bool
+) -> None:
     table, found = report({n: [Figure("cost", value, limit, growth)] for n, value in ((1, 10), (2, 13), (3, 10))})
     assert (found, "MISSED" not in table) == (kept, kept)

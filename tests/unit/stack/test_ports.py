@@ -20,7 +20,7 @@ def test_chosen_ports_are_kept_even_if_they_are_now_in_use(tmp_path: Path) -> No
         assert ports.choose(tmp_path / "a", ["x", "y"]) == first
 
 
-def test_a_new_name_gets_a_port_of_the_same_block_and_moves_no_other(tmp_path: Path) -> None:
+def test_new_name_gets_a_port_in_the_same_range_and_existing_ports_are_kept(tmp_path: Path) -> None:
     first = ports.choose(tmp_path / "a", ["x", "y"])
     second = ports.choose(tmp_path / "a", ["new", "x", "y"])
     assert {name: second[name] for name in first} == first
@@ -36,7 +36,7 @@ def test_instances_get_disjoint_ports_even_if_none_is_running(tmp_path: Path) ->
         seen |= mine
 
 
-def test_block_with_a_port_in_use_is_skipped(tmp_path: Path) -> None:
+def test_port_range_with_a_port_in_use_is_skipped(tmp_path: Path) -> None:
     block = next(b for b in ports.blocks("a") if ports.is_free(b + 1))
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", block + 1))
@@ -56,7 +56,7 @@ def test_truncated_ports_file_is_ignored(tmp_path: Path) -> None:
     assert set(ports.choose(tmp_path / "a", ["x"])) == {"x"}
 
 
-def test_blocks_stay_below_the_ports_for_outgoing_connections() -> None:
+def test_port_ranges_stay_below_the_ephemeral_ports() -> None:
     every = list(ports.blocks("demo"))
     assert len(every) == len(set(every))
     assert min(every) >= ports.FIRST

@@ -128,7 +128,9 @@ async def test_program_that_cannot_be_started_gives_a_one_line_error(stack: Stac
         processes.start(stack, "p", Process((str(stack.folder / "absent"),)))
 
 
-async def test_the_launchers_environment_does_not_leak(stack: Stack, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_started_process_does_not_inherit_kubeconfig_or_proxy_variables(
+    stack: Stack, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("KUBECONFIG", "/elsewhere")
     monkeypatch.setenv("HTTPS_PROXY", "http://elsewhere")
     note = processes.start(stack, "p", SLEEP)

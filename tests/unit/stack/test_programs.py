@@ -61,7 +61,7 @@ def test_build_key_changes_with_flags_and_package(tmp_path: Path, monkeypatch: p
     assert len(keys) == 4
 
 
-def test_every_program_has_its_module_pinned() -> None:
+def test_every_go_program_of_the_local_stack_is_pinned_by_go_mod_and_go_sum() -> None:
     for name, program in programs.PROGRAMS.items():
         assert (programs.MODULES / program.module / "go.sum").stat().st_size > 1000, name
         if program.package.startswith("./"):
@@ -289,7 +289,9 @@ async def test_an_error_in_the_json_of_go_is_quoted_as_text(tmp_path: Path, monk
         await programs.module_folder(tmp_path, "operators", "m")
 
 
-def test_pip_does_not_take_over_from_an_interrupted_uv(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_uv_install_raises_an_error_instead_of_falling_back_to_pip(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     uv = tmp_path / "uv"
     uv.write_text("#!/bin/sh\nexit 130\n")
     uv.chmod(0o755)

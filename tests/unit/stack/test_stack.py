@@ -171,7 +171,7 @@ async def test_process_that_never_becomes_ready_times_out_with_its_last_output(p
         await stack.up("t")
 
 
-async def test_the_core_does_not_wait_for_later_parts(parts: Parts) -> None:
+async def test_stack_up_returns_without_waiting_for_deferred_parts(parts: Parts) -> None:
     gate = asyncio.Event()
 
     class Slow(Fake):
@@ -187,14 +187,14 @@ async def test_the_core_does_not_wait_for_later_parts(parts: Parts) -> None:
     assert "zz is up" in events
 
 
-async def test_later_parts_prepare_at_once_and_start_after_the_core(parts: Parts) -> None:
+async def test_deferred_parts_prepare_at_once_but_start_after_all_other_parts(parts: Parts) -> None:
     parts.are(Fake("a", later=True), Fake("b"), Fake("c", "b"))
     await stack.up("t")
     await stack.later("t")
     assert events.index("a prepares") < events.index("b is up") < events.index("c is up") < events.index("a starts")
 
 
-async def test_failure_of_a_later_part_is_raised_by_later_and_stops_no_other_part(parts: Parts) -> None:
+async def test_failure_of_a_deferred_part_is_raised_when_awaited_and_stops_no_other_part(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("y", later=True, code="raise SystemExit('bad')"), Fake("z", later=True))
     await stack.up("t")
     with pytest.raises(PartError, match="y: ended"):
@@ -202,7 +202,9 @@ async def test_failure_of_a_later_part_is_raised_by_later_and_stops_no_other_par
     assert "z is up" in events
 
 
-async def test_down_stops_dependents_first_and_forget_deletes_the_instance(parts: Parts, tmp_path: Path) -> None:
+async def test_stack_down_stops_dependents_first_and_its_forget_option_deletes_the_instance(
+    parts: Parts, tmp_path: Path
+) -> None:
     parts.are(Fake("a"), Fake("b", "a"), Fake("c", "b"))
     await stack.up("t")
     seen: list[str] = []
@@ -273,7 +275,7 @@ async def test_status_of_an_unknown_instance_does_not_create_it(parts: Parts, tm
     assert not (tmp_path / "instances").exists()
 
 
-def test_omitted_part_keeps_its_ports_and_does_not_change_the_core(
+def test_omitting_rabbitmq_keeps_its_published_address_and_the_stacks_core_parts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     usual = stack.core(stack.chosen(None))

@@ -68,7 +68,7 @@ async def test_a_failed_fetch_falls_back_and_is_not_repeated_at_once(here: Stack
     assert (tmp_path / "fetches").read_text() == "fetched\n"
 
 
-async def test_a_demanded_version_excludes_older_ones(
+async def test_installed_temporal_older_than_the_required_version_is_not_used(
     here: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await tools.provide(here.home, "temporal")
@@ -77,7 +77,7 @@ async def test_a_demanded_version_excludes_older_ones(
     assert await tools.provide(here.home, "temporal") == tools.fallback("temporal")
 
 
-async def test_an_instance_keeps_its_program_while_that_exists(here: Stack, tmp_path: Path) -> None:
+async def test_instance_keeps_using_its_temporal_binary_until_that_file_is_gone(here: Stack, tmp_path: Path) -> None:
     first = temporal(tmp_path / "two", "1.32.0")
     await Temporal().prepare(here)
     second = temporal(tmp_path / "one", "1.31.0")
@@ -96,6 +96,8 @@ async def test_existing_temporal_database_keeps_using_the_binary_from_pypi(here:
 
 
 @pytest.mark.parametrize(("version", "taken"), [("v1.32.4-dispatcher", False), ("v1.34.3", True)])
-def test_a_kubectl_must_be_near_the_servers_version(here: Stack, tmp_path: Path, version: str, taken: bool) -> None:
+def test_installed_kubectl_is_used_only_if_its_version_is_near_the_servers(
+    here: Stack, tmp_path: Path, version: str, taken: bool
+) -> None:
     own = script(tmp_path / "one" / "kubectl", f"#!/bin/sh\necho Client Version: {version}\n")
     assert (tools.find(here.home, "kubectl") == own) == taken

@@ -28,7 +28,7 @@ def test_a_user_with_the_name_of_another_orders_child_is_not_adopted(korc):
 
 @pytest.mark.parametrize("name", ["c5c3-new-1", " C5C3-NÉW-1"])
 @story_test
-async def test_names_with_the_interim_prefix_are_refused(story, name):
+async def test_names_with_the_reserved_prefix_c5c3_new_are_refused(story, name):
     user, project = story.part("two", "user"), story.part("two", "project")
     await story.order(user, userName=name)
     await story.order(project, projectName=name)
@@ -131,7 +131,7 @@ async def test_rotation_gives_a_disabled_user_a_new_password_without_enabling_it
 
 
 @story_test
-async def test_a_user_that_korc_cannot_report_is_not_written_until_its_description_is_shorter(story):
+async def test_user_whose_description_is_too_long_for_korc_is_not_rotated_until_it_is_shortened(story):
     ref, user = story.part("one", "user"), story.keystone.rows[story.keystone.id_of("User", "one-user")]
     user.fields |= {"enabled": False, "description": "banned " * 200}
     password = user.secret
@@ -159,7 +159,7 @@ async def test_user_disabled_on_its_korc_child_during_a_rotation_stays_disabled(
 
 
 @story_test
-async def test_a_renamed_user_is_not_written_until_it_has_its_name_again(story):
+async def test_user_renamed_in_keystone_is_not_rotated_until_it_has_its_name_again(story):
     ref, user = story.part("one", "user"), story.keystone.rows[story.keystone.id_of("User", "one-user")]
     user.fields["name"], password = "quarantined", user.secret
     await story.edit(ref, passwordGeneration=2)
@@ -190,7 +190,7 @@ async def test_plane_edit_does_not_reenable_a_disabled_project_or_service(story,
 # -- revocation -------------------------------------------------------------------------------------------------------
 
 
-def test_credential_deleted_during_an_outage_and_a_password_rotation_is_revoked():
+def test_credential_is_revoked_if_deleted_while_keystone_is_down_and_a_password_is_rotating():
     play("Keystone stops answering", "the user gets a new generation", "the credential is deleted; a minute passes")
 
 

@@ -44,7 +44,7 @@ def service_of(story, **catalog):
 
 @pytest.mark.row("CE02", "CE16")
 @story_test
-async def test_gates_apply_in_order_and_a_ready_order_writes_nothing(story):
+async def test_entry_waits_for_assignment_catalog_consent_and_admin_credential_in_that_order(story):
     async def reads(reason, *, finalized):
         await story.turns(1)
         meta = (await story.find("one"))["metadata"]

@@ -106,7 +106,7 @@ story_test = in_memory(Rotations)
 
 @pytest.mark.row("CR05", "CR04", "CR09", "CR06")
 @story_test
-async def test_account_prerequisites_are_reported_in_order_without_consuming_the_request(story):
+async def test_rotation_request_reports_each_missing_prerequisite_and_rotates_once_all_are_met(story):
     await story.request(reMint=True)
     assert await story.reads() == "KeystoneServiceNotFound"
     await story.order(story.service, controlPlaneRef={"name": "absent"}, catalog={"serviceType": "rating"})
@@ -136,7 +136,7 @@ async def test_account_prerequisites_are_reported_in_order_without_consuming_the
 @pytest.mark.row("CR03", "CR07", "CR14", "CR13")
 @pytest.mark.parametrize("lost", range(4))
 @story_test
-async def test_remint_rotates_once_per_generation_whichever_response_is_lost(story, lost):
+async def test_remint_field_rotates_once_per_spec_generation_whichever_response_is_lost(story, lost):
     await story.account()
     await story.user({"metadata": {"annotations": {MARK: None}}})
     await story.request(reMint=True)
@@ -169,7 +169,7 @@ async def test_remint_rotates_once_per_generation_whichever_response_is_lost(sto
 
 @pytest.mark.row("CR08", "CR07", "CR15", "CR20")
 @story_test
-async def test_bootstrap_only_waits_and_interval_days_emit_one_event_per_generation(story):
+async def test_bootstrap_field_rotates_nothing_and_interval_days_field_only_emits_an_event(story):
     await story.service_is_placed()
     await story.request(bootstrap=True, reMint=True, intervalDays=30)
     assert await story.reads() == "WaitingForBootstrap"
@@ -202,7 +202,7 @@ async def test_keystoneuser_with_the_services_name_is_not_rotated(story):
 
 @pytest.mark.row("CR02", "CR10", "CR12", "CR11")
 @story_test
-async def test_admin_credential_is_marked_once_and_done_when_its_successor_is_available(story):
+async def test_admin_rotation_annotates_the_credential_and_completes_when_the_new_one_is_available(story):
     await story.request(story.plane)
     assert await story.reads() == "WaitingForApplicationCredential"
     before = await story.admin_credential()

@@ -151,7 +151,7 @@ async def test_the_planes_admin_is_not_disabled(story):
 @pytest.mark.parametrize("gateway", ["404", "503"])
 @pytest.mark.parametrize("after", [0, 1, 2, 3])
 @story_test
-async def test_no_access_counts_as_ended_while_a_gateway_answers_for_keystone(story, gateway, after):
+async def test_lockout_reports_no_live_access_as_ended_while_a_gateway_returns_404_or_503(story, gateway, after):
     former = await logins(story)
     lockout = LockedOut(story)
     if after:
@@ -244,7 +244,7 @@ async def test_undo_reenables_only_the_endpoints_that_the_lockout_disabled(story
 
 @pytest.mark.parametrize("turns", [1, 2, 3, 4, 5, 6])
 @in_memory(Entries)
-async def test_an_endpoint_is_disabled_at_any_point_of_its_move_to_the_region(story, turns):
+async def test_lockout_disables_an_endpoint_at_any_point_of_its_move_to_the_region(story, turns):
     await story.is_placed("one")
     await story.turns(12)
     await story.korc_is_upgraded()

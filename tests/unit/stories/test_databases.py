@@ -60,7 +60,7 @@ KNOWN: dict[str, Sequence[str]] = {
 
 
 @pytest.mark.parametrize("name", KNOWN)
-def test_story_that_once_failed_passes(name: str) -> None:
+def test_database_scenario_that_once_exposed_a_bug_keeps_the_invariants(name: str) -> None:
     clock.run(Databases(V2_6).play(KNOWN[name]))
 
 

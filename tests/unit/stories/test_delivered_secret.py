@@ -43,7 +43,7 @@ async def test_a_backup_that_is_switched_on_later_needs_its_store_and_causes_no_
 
 
 @plane_test
-async def test_a_tenant_without_a_backup_rotates_and_leaves_nothing(story):
+async def test_tenant_without_an_openbao_backup_can_rotate_and_its_deletion_leaves_nothing(story):
     await tenant(story)
     before = [await story.auth(story.part("one", part)) for part in DELIVERING]
     await story.both_are_rotated()

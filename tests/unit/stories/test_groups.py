@@ -43,7 +43,7 @@ async def test_group_must_be_allowed_with_its_exact_spelling_and_domain(story, g
 
 @pytest.mark.row("R26")
 @story_test
-async def test_a_group_that_is_allowed_only_elsewhere_keeps_its_role_until_the_order_is_deleted(story):
+async def test_group_allowed_only_for_other_namespaces_or_clusters_keeps_its_role_until_deletion(story):
     own = {"namespace": story.tenant, "allowedRoles": ["member"]}
     others = [{**own, "namespace": "other"}, {**own, "targetClusterRef": {"name": "edge-1"}}]
     await story.edit_plane(namespaceAssignments=[*({**each, "allowedGroups": [GROUP]} for each in others), own])

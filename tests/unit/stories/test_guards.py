@@ -34,7 +34,7 @@ async def served_entry(story):
 @pytest.mark.parametrize("status", ["404", "503"])
 @pytest.mark.parametrize("part", ["user", "project", "credential"])
 @story_test
-async def test_deletion_does_not_finish_while_a_gateway_answers_for_keystone(story, part, status):
+async def test_deletion_does_not_finish_while_keystones_gateway_returns_404_or_503(story, part, status):
     ref = story.part("one" if part == "credential" else "two", part)
     await story.order(ref)
     await story.turns(8, 1)

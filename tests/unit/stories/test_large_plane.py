@@ -37,7 +37,7 @@ def intercept(story, before):
 
 
 @plane_test
-async def test_planes_step_input_omits_the_tenants_namespaces(story):
+async def test_step_input_of_a_plane_does_not_list_its_tenant_namespaces(story):
     await story.begins()
     await allow(story, NAMES)
     await story.edit_plane(namespaceAssignments=[{"namespace": each} for each in NAMES])

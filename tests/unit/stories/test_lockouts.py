@@ -163,7 +163,7 @@ async def test_lockout_is_not_complete_while_a_step_of_an_order_may_still_run(st
 
 
 @story_test
-async def test_a_revoke_during_an_undo_closes_the_gate_and_ends_the_new_credentials(story):
+async def test_revoke_during_an_undo_locks_the_namespace_out_again_and_ends_the_new_credentials(story):
     await revoked(story)
     await command(story, undo=True)
     while not await logs_in(story, "user"):

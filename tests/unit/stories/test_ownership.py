@@ -15,13 +15,13 @@ from tests.support.stories.story import Story
 
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("kind", KINDS)
-def test_undisturbed_order_is_served(kind: type[Story], version: str) -> None:
+def test_order_is_served_when_no_fault_is_injected(kind: type[Story], version: str) -> None:
     """Otherwise the stories would prove nothing."""
     clock.run(undisturbed(kind(version)))
 
 
 @pytest.mark.parametrize("name", KNOWN)
-def test_story_that_once_failed_passes(name: str) -> None:
+def test_scenario_that_once_exposed_a_bug_keeps_the_invariants(name: str) -> None:
     kind, korc, lines = KNOWN[name]
     clock.run(kind(korc).play([line.strip() for line in lines.splitlines()]))
 

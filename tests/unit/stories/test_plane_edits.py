@@ -79,7 +79,7 @@ async def test_wrong_plane_edit_reaches_neither_tenants_nor_korc(story, login, m
 
 
 @edit_test
-async def test_a_new_login_is_delivered_only_after_its_probe(story):
+async def test_planes_new_url_and_ca_are_delivered_only_after_a_probe_has_logged_in_with_them(story):
     story.korc.stalled = {"Role"}
     signal = changes.probed_login(await story.world.live(story.cp))
     await story.applies(url=MOVED, authority="the CA, renewed")
@@ -179,7 +179,7 @@ async def test_an_edit_of_the_secret_that_korc_reads_stops_the_orders_at_once(st
 
 
 @edit_test
-async def test_true_condition_of_an_earlier_release_holds_until_a_login_is_recorded(story):
+async def test_after_an_upgrade_orders_stay_unchanged_while_the_planes_login_is_first_probed(story):
     before = [await story.world.live(ref) for ref in story.refs("one")], await logins_in_use(story)
     await as_after_the_upgrade(story)
     story.korc.stalled = {"Role"}
@@ -194,7 +194,7 @@ async def test_true_condition_of_an_earlier_release_holds_until_a_login_is_recor
 @LOGINS
 @pytest.mark.parametrize("mistake", [{"url": SECOND}, {"domain": "Defualt"}, {"authority": "another one"}])
 @edit_test
-async def test_wrong_plane_edit_before_a_login_is_recorded_reaches_no_tenant(story, login, mistake):
+async def test_wrong_plane_edit_right_after_an_upgrade_makes_orders_wait_until_it_is_undone(story, login, mistake):
     await uses(story, login)
     await as_after_the_upgrade(story)
     await story.applies(**mistake)

@@ -92,7 +92,7 @@ async def test_resync_ends_korcs_backoff_at_once(story):
 
 
 @story_test
-async def test_poll_notices_a_due_wakeup_of_korc_and_stops_fast_retries_after_hours(story):
+async def test_poll_notices_when_korc_is_due_for_a_retry_and_stops_fast_retries_after_hours(story):
     user = story.part("one", "user")
 
     async def check():

@@ -95,7 +95,7 @@ def kill_after_each_write(monkeypatch):
 
 @pytest.mark.row("CE18")
 @both_kinds
-def test_the_children_follow_from_the_order_and_the_planes_region(kind):
+def test_service_region_and_endpoint_children_match_the_order_and_the_planes_region(kind):
     async def play():
         story = kind(MAIN)
         await story.korc_is_upgraded()
@@ -260,7 +260,7 @@ def test_regionless_duplicate_of_cobaltcores_endpoint_child_is_removed_harmlessl
     clock.run(play())
 
 
-def test_region_import_is_deleted_with_the_catalog_block():
+def test_region_child_is_deleted_when_the_catalog_is_removed_from_the_spec():
     async def play():
         story = Service(MAIN)
         await story.korc_is_upgraded()

@@ -144,5 +144,5 @@ def test_a_life_cycle_sends_the_expected_number_of_requests(kind):
     assert Requests(*map(len, phases)) == EXPECTED[kind], "\n\n".join("\n".join(sent) for sent in phases)
 
 
-def test_every_kind_with_a_removal_is_counted():
+def test_every_kind_with_a_teardown_has_an_expected_number_of_requests():
     assert {kind.name for kind in REGISTRY if kind.removal} - {"ControlPlane"} == EXPECTED.keys()

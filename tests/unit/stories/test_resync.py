@@ -147,7 +147,7 @@ async def test_second_resync_within_a_minute_is_postponed_and_then_answered(stor
 
 
 @story_test
-async def test_finding_survives_a_new_run_and_clears_without_a_resync(story):
+async def test_drift_found_by_a_resync_is_still_reported_by_a_new_run_and_clears_once_undone(story):
     ref = story.ref_of("project")
     project = story.keystone.rows[story.only("Project")]
     story.changed = True
@@ -181,7 +181,7 @@ async def test_renamed_project_does_not_stop_orders_that_use_its_id(story):
 
 
 @story_test
-async def test_a_credential_waits_while_its_last_role_is_withdrawn(story):
+async def test_credential_reports_no_role_after_its_last_role_is_removed_in_keystone(story):
     story.changed = True
     del story.keystone.rows[story.only("RoleAssignment")]
     await story.resync("role")
@@ -210,7 +210,7 @@ async def test_outage_is_not_a_finding_and_the_check_is_repeated(story, gateway,
 
 
 @story_test
-async def test_a_refused_admin_is_not_tried_again_without_a_resync(story):
+async def test_refused_admin_login_is_not_retried_without_another_resync(story):
     story.keystone.rows["admins"].secret = "another"
     story.keystone.rows[story.keystone.id_of("User", "admin")].secret = "another"
     assert await story.resync("project") == ("NotCheckedInKeystone",)

@@ -99,7 +99,7 @@ async def test_rotation_refused_by_keystone_is_reported_after_three_minutes_and_
 
 @pytest.mark.parametrize("due", [False, True], ids=["requested", "one grace period before the expiry"])
 @story_test
-async def test_other_rotation_delays_are_reported_only_near_the_expiry(story, due):
+async def test_rotation_delayed_by_an_outage_fails_the_order_only_near_the_credentials_expiry(story, due):
     ref = story.part("one", "credential")
     await story.edit(story.part("one", "user"), rotation={"interval": "0s"})
     story.keystone.up = False
@@ -284,7 +284,7 @@ def secrets_in_keystone(story, user):
 @pytest.mark.parametrize("status", [False, True], ids=["without status", "with status"])
 @pytest.mark.parametrize("kind", KINDS)
 @story_test
-async def test_credential_restored_from_before_a_rotation_is_replaced_and_the_lost_one_is_named(story, kind, status):
+async def test_restore_from_before_a_rotation_issues_a_new_credential_and_names_the_orphaned_one(story, kind, status):
     ref, user = await holder(story, kind, gracePeriod="0s")
     revoked = (await story.auth(ref))["application_credential_secret"]
     await story.backup_is_made()

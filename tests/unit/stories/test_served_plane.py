@@ -179,7 +179,7 @@ async def test_an_admin_who_loses_the_role_is_reported(story):
 
 
 @plane_test
-async def test_another_domain_is_refused_once_the_first_is_imported(story):
+async def test_changing_the_admin_domain_of_a_served_plane_is_reported_as_a_mismatch(story):
     await story.begins()
     await story.write("keystone-admin", password="unused")
     await story.admin.patch(SECRET, story.plane, WRITING, {"metadata": {"labels": None}})

@@ -61,7 +61,7 @@ async def test_order_that_detached_from_a_deleted_store_still_deletes_its_backup
 
 
 @story_test
-async def test_a_failed_push_is_repeated_within_a_minute(story):
+async def test_failed_backup_to_openbao_is_retried_within_a_minute(story):
     user = story.part("one", "user")
     story.backups.paced = True
     story.backups.sealed = "Vault is sealed"

@@ -65,7 +65,9 @@ story_test = in_memory(Migrated)
     ids=str,
 )
 @story_test
-async def test_an_unknown_child_stays_and_is_named_until_the_order_is_deleted(story, kind, suffix, resource):
+async def test_child_unknown_to_this_release_is_kept_and_reported_until_the_order_is_deleted(
+    story, kind, suffix, resource
+):
     before = await story.registered.versions()
     child = await story.add(kind, suffix, **resource)
     await story.turns(4)
@@ -81,7 +83,7 @@ async def test_an_unknown_child_stays_and_is_named_until_the_order_is_deleted(st
 
 
 @story_test
-async def test_a_role_that_leaves_the_spec_is_revoked_and_its_import_stays_for_an_unknown_child(story):
+async def test_removed_role_is_revoked_but_its_role_child_stays_while_an_unknown_child_uses_it(story):
     child = await story.add_domain_role()
     await story.registered.edit(story.service, account={"roles": []})
     await story.turns(20)
@@ -106,7 +108,7 @@ async def test_removing_the_account_deletes_only_unknown_children_that_refer_to_
 
 
 @story_test
-async def test_the_messages_name_the_fields_that_are_not_served(story):
+async def test_unsupported_spec_fields_are_named_in_the_conditions_and_change_no_child(story):
     limits = [{"resourceName": "image_count_total", "defaultLimit": 10}]
     before = await story.registered.versions()
     await story.registered.edit(story.service, catalog={"registeredLimits": limits}, account={"systemRoles": ["a"]})
@@ -122,7 +124,7 @@ class Tenant(Migrated):
 
 
 @in_memory(Tenant)
-async def test_a_role_assignment_keeps_and_names_an_unknown_child(story):
+async def test_role_assignment_keeps_and_reports_a_child_unknown_to_this_release(story):
     ref = story.part("one", "role")
     child = await story.add(KORC_ROLE_ASSIGNMENT, "domain", ref, roleRef="+role", groupRef="g", domainRef="d")
     await story.turns(2)
@@ -142,7 +144,7 @@ async def test_the_revocation_of_a_groups_role_searches_for_that_group_and_scope
 
 
 @in_memory(Entries)
-async def test_a_catalog_entry_keeps_and_names_an_unknown_endpoint(story):
+async def test_catalog_entry_keeps_and_reports_an_endpoint_unknown_to_this_release(story):
     await story.is_placed("one")
     await story.turns(16, 1)
     service = await story.admin.get(KORC_SERVICE, story.plane, story.child_name("service"))

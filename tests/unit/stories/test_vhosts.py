@@ -146,7 +146,7 @@ async def test_each_wait_has_its_reason_and_the_permission_is_created_after_the_
 
 @pytest.mark.row("Q12")
 @story_test
-async def test_raised_generation_waits_for_the_grace_period_and_a_higher_one_replaces_a_failed_one(story):
+async def test_rotation_waits_for_the_grace_period_and_a_higher_generation_replaces_a_failed_user(story):
     await served(story)
     await story.is_rotated()
     await story.turns(6, 1)
@@ -299,7 +299,7 @@ async def test_a_client_that_reconnects_at_the_end_of_the_grace_period_keeps_its
 
 @pytest.mark.row("Q30")
 @story_test
-async def test_a_narrowed_permission_is_not_ready_until_it_is_declared_again(story):
+async def test_order_is_not_ready_until_its_restricted_broker_permission_is_restored(story):
     await served(story)
     story.broker.narrowed.add(f"{story.vhost()}-v1")
     await story.world.reconcile(story.one)

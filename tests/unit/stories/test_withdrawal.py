@@ -40,7 +40,7 @@ async def roles_in_token(story):
 
 @pytest.mark.parametrize("upgraded", [False, True])
 @story_test
-async def test_role_assigned_later_causes_one_rotation_and_an_upgrade_causes_none(story, upgraded):
+async def test_role_assigned_later_rotates_the_credential_once_but_a_release_upgrade_does_not(story, upgraded):
     if upgraded:
         name, unmarked = f"{prefix(story.part('one', 'credential'))}credential-v1", {"c5c3.io/credential-roles": None}
         await story.admin.patch(KORC_APPLICATION_CREDENTIAL, story.plane, name, {"metadata": {"annotations": unmarked}})
@@ -63,7 +63,7 @@ async def test_a_credential_that_has_lost_all_its_roles_is_replaced_within_a_gra
 
 @pytest.mark.row("R14")
 @story_test
-async def test_only_deletion_of_the_last_role_waits_for_credentials_and_blocks_new_ones(story):
+async def test_deleting_the_last_role_waits_for_credentials_and_blocks_rotation_unlike_other_roles(story):
     second, first = await second_role(story), story.part("one", "role")
     await story.edit(story.part("one", "credential"), rotation={"gracePeriod": "0s"})
     await story.turns(20)

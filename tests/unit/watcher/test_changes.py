@@ -167,7 +167,7 @@ def test_delivery_object_counts_as_delivered_only_if_ready_and_not_being_deleted
 
 
 @pytest.mark.parametrize("field", ["uid", "generation", "labels", "annotations", "ownerReferences"])
-def test_written_digest_changes_with_user_edits_but_not_with_status_updates(field: str) -> None:
+def test_digest_of_an_object_changes_with_edits_but_not_with_status_updates(field: str) -> None:
     found = says(part("endpoint", annotations={"a": "b"}), "Available", "True")
     assert changes.written(put(found, f"metadata/{field}", "other")) != changes.written(found)
     assert changes.written(put(found, "metadata/resourceVersion", "9")) == changes.written(found)
@@ -175,7 +175,7 @@ def test_written_digest_changes_with_user_edits_but_not_with_status_updates(fiel
     assert changes.written(secret("s", version="8")) != changes.written(secret("s", version="7"))
 
 
-def test_child_counts_as_without_status_until_it_is_reported_on_or_deleted() -> None:
+def test_child_counts_as_without_status_until_it_has_a_condition_or_is_being_deleted() -> None:
     assert changes.without_status(child())
     assert not changes.without_status(child(status="False"))
     assert not changes.without_status(child(deletionTimestamp="2026-11-30T00:00:00Z"))

@@ -109,7 +109,9 @@ async def test_corrupt_checkpoint_signals_all_orders(installation: Installation)
 
 
 @clock.virtual
-async def test_among_a_tenants_orders_recent_writes_and_lost_children_go_first(installation: Installation) -> None:
+async def test_start_signals_orders_with_changed_or_missing_children_before_a_tenants_other_orders(
+    installation: Installation,
+) -> None:
     server, _ = installation
     server.objects = [ready(order(name, "a", finalizers=["c5c3.io/keystoneproject-teardown"])) for name in NAMES]
     server.of("projects").objects = [child(name, of=ref(name, "a"), status="True") for name in NAMES]
@@ -164,7 +166,7 @@ async def test_secret_that_predates_the_planes_reference_to_it_is_not_a_change(i
 
 @pytest.mark.parametrize("watched", [False, True])
 @clock.virtual
-async def test_ready_orders_are_signalled_once_when_korc_begins_to_serve_region(
+async def test_ready_orders_are_signalled_once_when_korcs_region_crd_is_installed(
     installation: Installation, watched: bool
 ) -> None:
     server, _ = installation

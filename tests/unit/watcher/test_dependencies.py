@@ -76,7 +76,7 @@ def test_deleted_order_signals_the_orders_that_collide() -> None:
     assert signalled(house) == "a b c done"
 
 
-async def test_one_mariadb_probe_signals_all_waiting_orders() -> None:
+async def test_one_check_that_finds_mariadb_ready_signals_all_orders_that_wait_for_it() -> None:
     house = waiting(MARIADB_DATABASE, "ClusterNotReady")
     async with serving() as (server, cluster):
         probes = Probes(house.index, {"": cluster}, house._enqueue)
@@ -108,7 +108,7 @@ async def test_waiting_orders_are_signalled_as_openbao_unseals_and_recovers(tmp_
             assert bao.calls == [HEALTH] * 6
 
 
-async def test_trial_signals_back_off_while_a_dependency_keeps_refusing() -> None:
+async def test_while_openbao_keeps_refusing_waiting_orders_are_signalled_in_turn_with_backoff() -> None:
     house = waiting(MARIADB_DATABASE, "OpenBaoError")
     probes = Probes(house.index, {}, house._enqueue)  # without a cluster, OpenBao counts as available
     await probes.round()

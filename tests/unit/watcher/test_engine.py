@@ -357,7 +357,9 @@ async def test_events_resume_after_an_api_server_outage(rig: Rig) -> None:
 
 
 @clock.virtual
-async def test_orders_are_signalled_again_when_a_kind_is_listed_late(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_orders_are_signalled_again_if_a_child_kind_can_be_listed_only_after_the_start(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """An order may have become Ready and lost its project meanwhile, which no list would show."""
     monkeypatch.setattr("watcher.queue.start.HELD_SECONDS", 0.1)
     monkeypatch.setattr("watcher.queue.start.COMPARED_SECONDS", 0.3)
@@ -447,7 +449,7 @@ async def test_run_briefly_missing_from_the_list_does_not_count_as_lost(
 
 
 @clock.virtual
-async def test_lost_run_hidden_by_an_equal_count_is_found_by_a_later_list(
+async def test_lost_run_is_found_by_listing_even_if_the_count_of_runs_equals_that_of_orders(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rig.server.objects = [ready(order("lost"))]

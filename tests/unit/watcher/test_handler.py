@@ -251,7 +251,7 @@ def test_malformed_object_does_not_stop_later_events(house: House, broken: Objec
     assert ref() in house.changed()
 
 
-def test_only_probe_events_and_healthy_children_are_irrelevant_to_a_ready_order(house: House) -> None:
+def test_ready_order_ignores_only_events_of_probes_and_of_children_that_become_available(house: House) -> None:
     """Only probe events and events of an Available child without foreign writes are irrelevant."""
     handler = house.handler(KORC_PROJECT)
     managed, probe = child(), {**child("project-probe"), "spec": {"managementPolicy": "unmanaged"}}

@@ -78,7 +78,9 @@ def placed(**keystone: Any) -> Object:
 @pytest.mark.row("M28")
 @pytest.mark.parametrize("kind", AT_HOME, ids=lambda kind: kind.kind)
 @pytest.mark.parametrize("cluster", ["", EDGE])
-def test_a_child_beside_the_plane_signals_the_order_of_its_three_labels(house: House, kind: Kind, cluster: str) -> None:
+def test_child_in_the_planes_namespace_signals_the_order_that_its_labels_name(
+    house: House, kind: Kind, cluster: str
+) -> None:
     of = database(cluster=cluster)
     house.handler(kind).on_event("ADDED", made(of))
     assert house.changed() == set(), "who made it knows of it"
@@ -153,7 +155,7 @@ def test_delivered_secret_signals_its_order_on_the_same_cluster(house: House) ->
 
 
 @pytest.mark.row("M28")
-def test_labels_on_a_target_cluster_are_ignored(house: House) -> None:
+def test_labelled_secret_on_a_target_cluster_signals_no_order_of_the_management_cluster(house: House) -> None:
     handler = house.handler(SECRET, EDGE)
     for version in ("7", "8"):
         handler.on_event("MODIFIED", made(database(), "team-a", version=version))

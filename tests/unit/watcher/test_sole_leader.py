@@ -89,7 +89,7 @@ async def test_run_command_stops_once_its_lease_has_had_another_holder(holder: s
 
 @pytest.mark.parametrize("state", ["renewed", "expired", "released"])
 @clock.virtual
-async def test_lease_of_an_external_temporal_needs_take_over_and_is_never_taken_while_renewed(state: str) -> None:
+async def test_run_command_takes_a_watchers_lease_only_with_the_take_over_flag_and_once_it_is_free(state: str) -> None:
     leases = Leases()
     leader, leading = watcher(leases)
     await asyncio.sleep(1)
@@ -112,7 +112,7 @@ async def test_lease_of_an_external_temporal_needs_take_over_and_is_never_taken_
 
 @pytest.mark.parametrize("after_a_run", [False, True])
 @clock.virtual
-async def test_lease_of_an_earlier_release_counts_as_that_of_an_external_temporal(after_a_run: bool) -> None:
+async def test_run_command_refuses_to_start_on_a_lease_left_by_an_earlier_release(after_a_run: bool) -> None:
     leases = Leases()
     metadata = {"name": NAME, "namespace": SYSTEM}
     if after_a_run:
@@ -124,7 +124,7 @@ async def test_lease_of_an_earlier_release_counts_as_that_of_an_external_tempora
 
 
 @clock.virtual
-async def test_separate_watcher_waits_for_the_run_commands_lease_and_then_excludes_it() -> None:
+async def test_watcher_waits_for_the_run_commands_lease_and_then_keeps_that_command_from_starting() -> None:
     leases = Leases()
     first = run(leases, "first")
     await acquire(first)

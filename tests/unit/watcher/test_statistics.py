@@ -96,7 +96,7 @@ def test_deletions_have_their_own_age_metric_with_the_reason_of_a_hold() -> None
     assert statistics.oldest_deletion() == pytest.approx(expected)
 
 
-def test_rotation_age_runs_from_its_due_date_or_raised_generation_until_it_is_done(clock) -> None:
+def test_rotation_age_metric_counts_from_the_due_date_or_request_until_the_rotation_ends(clock) -> None:
     statistics = OrderStatistics(REGISTRY)
     user, app = (
         OrderRef(kind=kind, cluster="", namespace="a", name="one")

@@ -78,7 +78,7 @@ async def test_child_events_are_coalesced_longer_and_do_not_delay_other_events(t
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
 @clock.virtual
-async def test_irrelevant_events_are_forgotten_if_the_order_is_ready_by_then(tower: Tower) -> None:
+async def test_events_that_matter_only_to_unready_orders_are_dropped_if_the_order_becomes_ready(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow"), ref("both")])
     await until(lambda: len(tower.signaller.signals) == 3)
     tower.queue.enqueue([ref(), ref("slow"), ref("both")], of_child=True, irrelevant_when_ready=True)
@@ -127,7 +127,7 @@ async def test_child_events_wait_until_their_order_has_a_current_status(tower: T
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=0.1)], indirect=True)
 @clock.virtual
-async def test_event_is_kept_if_it_arrives_while_an_irrelevant_signal_is_refused(tower: Tower) -> None:
+async def test_event_that_arrives_while_temporal_refuses_a_droppable_signal_is_still_signalled(tower: Tower) -> None:
     tower.signaller.refusing, tower.signaller.slow = DOWN, 0.2
     tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True)
     await until(lambda: tower.signaller.tries == 1)

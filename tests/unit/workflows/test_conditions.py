@@ -140,7 +140,7 @@ def test_ready_needs_every_listed_condition_present_and_true() -> None:
     assert of(written(changes(stale, 1, two, (verdict(),), {}, "", NOW), stale), "Ready")["status"] == "False"
 
 
-def test_note_makes_ready_false_and_leaves_other_conditions_unchanged() -> None:
+def test_order_level_problem_makes_ready_false_and_leaves_other_conditions_unchanged() -> None:
     live = settled()
     status = written(changes(live, 2, TYPES, (), {}, "reading ControlPlane: 503", NOW), live)
     assert of(status, "ProjectReady") == of(live, "ProjectReady")

@@ -68,7 +68,7 @@ UPSTREAM = {
 }  # fmt: skip
 
 
-def test_a_full_upstream_plane_is_read() -> None:
+def test_every_needed_field_is_parsed_from_a_full_cobaltcore_plane() -> None:
     plane = ControlPlane.model_validate(UPSTREAM)
     assert (plane.key, plane.namespace) == ("openstack/cp", "openstack")
     assert plane.external
@@ -198,7 +198,7 @@ def test_validation_error_of_a_plane_does_not_quote_its_values() -> None:
     assert "s3cret-value" not in str(raised.value)
 
 
-def test_lean_plane_gives_the_same_answers_and_is_small() -> None:
+def test_trimmed_copy_of_a_plane_has_the_same_properties_and_is_small() -> None:
     plane = ControlPlane.model_validate(UPSTREAM)
     lean = plane.lean()
     for ask in ("key", "external", "auth_url", "endpoint_type", "admin_domain", "admin_project", "cred_ref",

@@ -35,14 +35,14 @@ WAITS, ASKS = "WaitingForRotation", "WaitingForRotation, requested"
         ({"reMint": True}, {"lastTriggeredGeneration": 5}, ["NoRotationNeeded"] * 5),
     ],
 )
-def test_verdict_for_each_combination_of_spec_status_and_target(spec, status, expected):
+def test_each_combination_of_spec_status_and_target_gives_the_expected_verdict(spec, status, expected):
     parsed = CredentialRotationSpec.model_validate(spec), 5, CredentialRotationStatus.model_validate(status)
     found = [decide(*parsed, target) for target in TARGETS.values()]
     assert [each.verdict.reason + (", requested" if each.request else "") for each in found] == expected
 
 
 @pytest.mark.parametrize(("state", "repeated"), [("1/0", True), ("2/0", False), ("1/2", False)])
-def test_a_request_is_not_repeated_after_a_new_password_or_a_failed_credential(state, repeated):
+def test_rotation_is_not_requested_again_after_a_new_password_or_a_failed_credential(state, repeated):
     status = CredentialRotationStatus(last_triggered_generation=5, replaces="1", target_state="1/0")
     target = Target(title="It", current="1", state=state, works=False)
     assert decide(CredentialRotationSpec(re_mint=True), 5, status, target).request is repeated

@@ -87,7 +87,7 @@ class Scene:
 
 
 @pytest.mark.row("M07")
-def test_names_follow_the_order_and_the_cluster_it_lives_on() -> None:
+def test_child_and_role_names_are_derived_from_the_orders_name_namespace_and_cluster() -> None:
     want = ordered()
     assert manifests.prefix(want.ref) == "reports-db-2d0ebd20-database-"  # sha256 of "/team-a/reports-db"
     assert want.role_name == "order.openstack.reports-db-2d0ebd20-database"
@@ -172,13 +172,13 @@ def test_the_generator_logs_in_to_the_namespace_of_the_stores_login(login: Objec
 
 @pytest.mark.row("M08")
 @pytest.mark.parametrize("name", ["a", "Tenant_1", "a" * 64, "0", "_"])
-def test_valid_schema_names_are_identifiers(name: str) -> None:
+def test_identifier_check_accepts_valid_schema_names(name: str) -> None:
     assert schema.is_identifier(name)
 
 
 @pytest.mark.row("M08")
 @pytest.mark.parametrize("name", ["", "tenant-a", "tenant%", "ten`ant", "a" * 65, "ünïcode", "a b", "a\n", "a.b"])
-def test_invalid_schema_names_are_not_identifiers(name: str) -> None:
+def test_identifier_check_rejects_invalid_schema_names(name: str) -> None:
     assert not schema.is_identifier(name)
 
 
@@ -301,7 +301,7 @@ def decided(scene: Scene) -> Decision:
 
 
 @pytest.mark.row("M06")
-def test_without_a_ready_server_nothing_is_done() -> None:
+def test_order_waits_and_writes_nothing_while_mariadb_is_missing_or_not_ready() -> None:
     scene = Scene(ordered())
     assert "does not exist" in decided(scene).verdict.message
     scene.put(manifests.mariadb(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Down"}]})
@@ -557,7 +557,7 @@ def test_invalid_endpoint_is_not_parsed(endpoint: str) -> None:
 
 
 @pytest.mark.row("M19")
-def test_the_address_is_the_service_on_keystones_cluster_and_the_published_one_elsewhere() -> None:
+def test_database_address_is_internal_on_keystones_cluster_and_the_published_one_elsewhere() -> None:
     inside = Address(host="mariadb.openstack.svc", port=3306)
     assert delivery.address(ordered()) == inside
     placed = plane(services={"keystone": {"targetClusterRef": {"name": "edge-1"}, "namespace": {"name": "ks"}}})
@@ -738,7 +738,7 @@ def test_fingerprints_differ_per_value_and_are_empty_for_an_empty_value() -> Non
     assert fingerprint(b"a") != fingerprint(b"b")
 
 
-def test_only_a_new_database_gets_a_retry_interval() -> None:
+def test_retry_interval_is_set_on_a_new_database_child_but_not_added_to_an_existing_one() -> None:
     scene = Scene(ordered())
     scene.credential()
     body = manifests.database(scene.want)

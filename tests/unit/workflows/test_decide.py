@@ -201,7 +201,7 @@ def test_a_foreign_object_under_the_probes_name_is_left_alone() -> None:
     says(ask(probe=probe(*ABSENT, labels=no_cluster)), "ProjectError")
 
 
-def test_a_probe_of_an_earlier_order_is_waited_for_or_dropped() -> None:
+def test_terminating_probe_is_waited_for_and_a_probe_for_another_name_is_deleted() -> None:
     says(ask(probe=probe(*ABSENT, deleting=True)), "ProbingForCollision")
     says(ask(probe=probe(*ABSENT, name="other")), "ProbingForCollision", DROP_PROBE)
 
@@ -327,21 +327,21 @@ def just_cleared() -> dict[str, str]:
     return {UNLATCHED_AT: (NOW - timedelta(seconds=5)).isoformat()}
 
 
-def test_latched_error_with_an_id_is_cleared_once_due_and_the_project_is_confirmed() -> None:
+def test_terminal_korc_error_with_an_id_is_cleared_after_a_pause_if_the_project_still_exists() -> None:
     says(ask(managed(*LATCHED, id_="p-1")), "WaitingForProject", APPLY_PROBE)
     assert REFUSED in says(ask(managed(*LATCHED, id_="p-1"), by_id(AVAILABLE, id_="p-1")), "ProjectFailed", UNLATCH)
     says(ask(managed(*LATCHED, id_="p-1"), by_id(*GONE)), "ProjectFailed")
     says(ask(managed(*LATCHED, id_="p-1", annotations=just_cleared())), "ProjectFailed")
 
 
-def test_keystones_own_refusal_stays_latched_but_transport_errors_are_cleared() -> None:
+def test_terminal_korc_error_is_cleared_after_a_transport_failure_but_not_a_keystone_refusal() -> None:
     for words in ("Expected HTTP 201 but got 409", "Expected HTTP 201 but got 501"):
         says(ask(managed(*stopped(words), id_="p-1")), "ProjectFailed")
     for words in (f"{REFUSED} x509", f"{REFUSED} 401", "Unable to re-authenticate: Expected HTTP 201 but got 401"):
         says(ask(managed(*stopped(words), id_="p-1"), by_id(AVAILABLE, id_="p-1")), "ProjectFailed", UNLATCH)
 
 
-def test_latched_error_on_an_external_plane_keeps_its_specific_reason() -> None:
+def test_terminal_korc_error_on_an_external_plane_keeps_its_specific_reason() -> None:
     for note in ({}, just_cleared()):
         latched = managed(*LATCHED, id_="p-1", annotations=note)
         assert (
@@ -354,7 +354,7 @@ def test_latched_error_on_an_external_plane_keeps_its_specific_reason() -> None:
         )
 
 
-def test_latched_error_without_an_id_is_cleared_only_after_a_newer_probe() -> None:
+def test_terminal_korc_error_without_an_id_is_cleared_only_after_a_newer_probe() -> None:
     latched = managed(*LATCHED)
     says(ask(latched), "WaitingForProject", APPLY_PROBE)
     says(ask(latched, probe(*WORKING)), "WaitingForProject")
@@ -365,14 +365,14 @@ def test_latched_error_without_an_id_is_cleared_only_after_a_newer_probe() -> No
     says(ask(managed(*LATCHED, annotations=just_cleared())), "ProjectFailed")
 
 
-def test_probe_for_another_name_does_not_clear_a_latched_error() -> None:
+def test_probe_for_another_name_does_not_clear_a_terminal_korc_error() -> None:
     """The probe has the right object name, but is left from before the order's name was edited."""
     other = probe(*ABSENT, name="older", age=timedelta(minutes=2))
     says(ask(managed(*LATCHED), other), "WaitingForProject", DROP_PROBE)
     says(ask(managed(*LATCHED), probe(*ABSENT, name="older", deleting=True)), "WaitingForProject")
 
 
-def test_update_of_a_latched_project_also_waits_for_a_fresh_probe() -> None:
+def test_update_of_a_project_with_a_terminal_korc_error_waits_for_a_fresh_probe() -> None:
     """A new generation wakes K-ORC just as a clearing does."""
     old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
     for words in (REFUSED, "Expected HTTP 201 but got 409"):
@@ -428,7 +428,7 @@ def test_project_that_is_safe_to_delete_is_deleted_before_its_probe(project: Chi
     assert does(removal(project, probe(*ABSENT), gone=gone)) == (DELETE, DROP_PROBE)
 
 
-def test_deletion_first_probes_that_keystone_answers() -> None:
+def test_deletion_begins_with_a_probe_that_checks_whether_keystone_answers() -> None:
     found = decide_removal((PROJECTS,), MARKS, plane(), seen(managed(AVAILABLE, id_="p-1"), None))
     assert does(found) == ((Act.APPLY, f"{PROJECT}-before-probe"),)
 

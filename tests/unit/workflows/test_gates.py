@@ -86,7 +86,7 @@ def test_on_a_target_cluster_a_missing_plane_looks_exactly_like_a_missing_assign
     assert read(gates.assignment(order(), KEY, None)) != read(gates.assignment(order(), KEY, plane()))
 
 
-def test_the_admin_credential_has_to_be_ready() -> None:
+def test_order_waits_while_the_planes_admin_credential_is_not_ready() -> None:
     assert gates.admin_credential(plane()) is None
     gate = gates.admin_credential(plane(ready=False))
     assert gate is not None

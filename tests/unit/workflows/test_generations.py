@@ -173,7 +173,7 @@ class Story:
         pytest.param((0, 0), 12, [2], None, None, None, id="off without a grace"),
     ],
 )
-def test_schedule_gives_the_expected_generations_and_wake_rotation_and_expiry_times(
+def test_schedule_gives_the_expected_generations_and_times_of_wakeup_rotation_and_expiry(
     schedule: tuple[int, int],
     hour: int,
     generations: list[int],
@@ -189,7 +189,7 @@ def test_schedule_gives_the_expected_generations_and_wake_rotation_and_expiry_ti
     assert [time and (time - NOW) / HOUR for time in times] == [wake, upcoming, expiry]
 
 
-def test_a_begun_generation_is_finished_before_a_higher_one() -> None:
+def test_rotation_in_progress_finishes_before_a_higher_generation_is_started() -> None:
     story = Story()
     story.raise_by(1)
     story.reconcile()
@@ -213,7 +213,7 @@ def test_delivered_generation_outlasts_its_grace_period_while_delivery_is_blocke
     assert sorted(story.credentials) == [2]
 
 
-def test_a_lost_status_gives_no_grace_to_a_failed_generation() -> None:
+def test_after_a_lost_status_the_grace_period_goes_to_the_last_working_generation() -> None:
     story = Story()
     for failing in (True, False):
         story.failing = failing

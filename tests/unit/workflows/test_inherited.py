@@ -12,7 +12,7 @@ def seen(**metadata: dict[str, str]) -> OrderSeen:
     return parse_order({"metadata": {"uid": "u", "resourceVersion": "1", **metadata}}, "finalizer", 600)
 
 
-def test_the_largest_annotations_are_not_inherited() -> None:
+def test_largest_annotations_of_an_order_are_not_copied_to_its_secrets() -> None:
     small = {"team": "a", "note": "x" * 9000}
     annotations = {"dump": "x" * 260_000, "longer": "x" * 9001, **small}
     assert Inherited.of({"annotations": annotations}).annotations == small

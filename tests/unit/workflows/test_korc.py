@@ -135,7 +135,9 @@ def test_a_probe_that_has_an_id_has_found_something() -> None:
         ("False", "Waiting for Domain/x to be ready", 1000, False),
     ],
 )
-def test_an_import_stalls_after_two_minutes(status: str, message: str, age: int, expected: bool) -> None:
+def test_import_counts_as_stalled_after_waiting_two_minutes_for_its_resource(
+    status: str, message: str, age: int, expected: bool
+) -> None:
     since = NOW - timedelta(seconds=age)
     assert stalled(korc(condition("Available", status, "Progressing", message, since=since)), NOW) is expected
 
@@ -178,7 +180,7 @@ def test_each_known_error_text_maps_to_its_reason(message: str, reason: str) -> 
 
 @pytest.mark.row("K02")
 @pytest.mark.parametrize("upper", range(len(CLASSES)))
-def test_earlier_class_wins_if_a_message_matches_two(upper: int) -> None:
+def test_message_that_matches_two_error_patterns_gets_the_reason_of_the_first(upper: int) -> None:
     for lower in range(upper + 1, len(CLASSES)):
         assert classify(f"{CLASSES[lower][0]} {CLASSES[upper][0]}") == CLASSES[upper][1]
         assert classify(f"{CLASSES[upper][0]} {CLASSES[lower][0]}") == CLASSES[upper][1]
@@ -223,7 +225,7 @@ def test_catalog_mismatch_message_names_interface_region_and_their_fields() -> N
 
 
 @pytest.mark.row("K02")
-def test_first_classifiable_object_and_condition_decide_the_reason() -> None:
+def test_first_child_and_condition_with_a_known_error_decide_the_reason() -> None:
     refused = condition("Progressing", "True", "TransientError", "connection refused")
     denied = condition("Available", "False", "TransientError", "but got 401")
     quiet = korc(condition("Progressing", "True", "Progressing", "Waiting for Domain/x to be ready"))
@@ -238,7 +240,7 @@ def test_first_classifiable_object_and_condition_decide_the_reason() -> None:
 
 
 @pytest.mark.row("K02")
-def test_up_to_date_child_is_not_classified() -> None:
+def test_up_to_date_child_gives_no_error_reason() -> None:
     """One that is Available for an older generation, or while a change of it fails, is not up to date."""
     assert classify_wait(plane(external=URL), (korc(AVAILABLE, SUCCESS),)) is None
     failing = condition("Progressing", "True", "TransientError", "connection refused")
@@ -247,7 +249,7 @@ def test_up_to_date_child_is_not_classified() -> None:
         assert classify_wait(plane(external=URL), (korc(available, failing),)) is not None
 
 
-def test_nothing_is_classified_on_a_managed_plane() -> None:
+def test_no_error_gets_a_specific_reason_on_a_managed_plane() -> None:
     for message, _ in CLASSES:
         assert classify_wait(plane(), (korc(condition("Progressing", "True", "TransientError", message)),)) is None
 
@@ -280,7 +282,7 @@ def test_nothing_is_classified_on_a_managed_plane() -> None:
         ((), False),
     ],
 )
-def test_latch_counts_as_a_transport_error_unless_keystone_itself_answered(
+def test_terminal_korc_error_counts_as_retryable_unless_keystone_rejected_the_request(
     conditions: tuple[dict[str, Any], ...], expected: bool
 ) -> None:
     assert transport_latched(korc(*conditions)) is expected
@@ -295,7 +297,7 @@ def stamped(text: str) -> Any:
     return korc(*stopped(), annotations={UNLATCHED_AT: text})
 
 
-def test_latch_is_due_after_30_seconds_plus_the_childs_offset() -> None:
+def test_terminal_error_may_be_cleared_again_after_30_seconds_plus_the_childs_jitter() -> None:
     """30 s and the child's offset, which is some seconds here, so that the test would notice its absence."""
     pause = 30 + offset_of("0c7f6f0e-5d0b-4a53-8bd8-1a0e1a1b2c3d")
     assert 31 < pause < 59
@@ -317,16 +319,16 @@ def test_latch_is_due_after_30_seconds_plus_the_childs_offset() -> None:
         "2099-01-01T00:00:00Z",
     ],
 )
-def test_missing_invalid_or_future_unlatch_time_makes_clearing_due(text: str) -> None:
+def test_terminal_error_may_be_cleared_if_its_last_clearing_time_is_empty_invalid_or_future(text: str) -> None:
     """Absent, unparsable (RFC 3339 has a zone), or in the future."""
     assert unlatch_due(stamped(text), Seen(now=NOW))
 
 
-def test_child_that_was_never_unlatched_is_due() -> None:
+def test_terminal_error_that_was_never_cleared_before_may_be_cleared_at_once() -> None:
     assert unlatch_due(korc(*stopped()), Seen(now=NOW))
 
 
-def test_unlatch_pause_differs_per_child() -> None:
+def test_pause_between_clearings_of_a_terminal_error_differs_per_child() -> None:
     for uid in ("a", "b", "c"):
         pause = 30 + offset_of(uid)
         for age, due in ((pause - 0.1, False), (pause + 0.1, True)):
@@ -336,7 +338,7 @@ def test_unlatch_pause_differs_per_child() -> None:
     assert len({round(offset_of(uid)) for uid in ("a", "b", "c")}) == 3
 
 
-def test_unlatch_count_resets_after_hours_without_one() -> None:
+def test_count_of_cleared_terminal_errors_resets_after_hours_without_a_clearing() -> None:
     for age, before, after in ((60, "2", "3"), (7300, "250", "251"), (4 * 3600, "2", "1"), (60, "many", "2")):
         marks = {UNLATCHED_AT: (NOW - timedelta(seconds=age)).isoformat(), CLEARINGS.count_key: before}
         assert CLEARINGS.with_another(korc(annotations=marks), NOW)[CLEARINGS.count_key] == after
@@ -346,7 +348,7 @@ def test_unlatch_count_resets_after_hours_without_one() -> None:
     }
 
 
-def test_latched_since_returns_the_conditions_transition_time() -> None:
+def test_time_of_a_terminal_error_is_its_conditions_transition_time() -> None:
     since = NOW - timedelta(minutes=7)
     assert reported_at(korc(*stopped(since=since))) == since
     assert reported_at(korc()) is None

@@ -19,7 +19,7 @@ from workflows.reconcile.observed import reference
 
 
 @pytest.mark.parametrize("when", ["during the rotation", "after it", "with the status lost"])
-def test_credential_keeps_its_generation_and_rotates_onward_from_it(when: str) -> None:
+def test_credential_keeps_its_generation_and_counts_on_when_the_declared_one_is_lowered(when: str) -> None:
     story = Story()
     story.raise_by(4)
     story.reconcile() if when == "during the rotation" else story.settle()

@@ -20,7 +20,7 @@ def eight_hex(cluster: str, namespace: str, name: str) -> str:
     return hashlib.sha256(f"{cluster}/{namespace}/{name}".encode()).hexdigest()[:8]
 
 
-def test_the_prefix_is_name_hash_and_segment() -> None:
+def test_child_name_prefix_is_the_orders_name_a_hash_and_the_kind() -> None:
     # printf %s /team-a/reporting | sha256sum
     assert child_prefix(order(), "project") == "reporting-fa5e0ba7-project-"
     assert child_prefix(order(cluster="edge-1"), "project") == "reporting-c7473d64-project-"

@@ -67,14 +67,14 @@ def test_object_left_with_only_its_namespace_as_owner_is_still_ours() -> None:
     assert not MARKS.own(left.model_copy(update={"owner_references": controlled}))
 
 
-def test_the_namespace_is_an_owner_too_if_it_is_known() -> None:
+def test_owner_references_include_the_namespace_if_its_uid_is_known() -> None:
     order, *more = owners("KeystoneService", "team-a", "images", "u-1", "n-1")
     assert (order["controller"], order["blockOwnerDeletion"]) == (True, False)
     assert more == [{"apiVersion": "v1", "kind": "Namespace", "name": "team-a", "uid": "n-1"}]
     assert owners("KeystoneService", "team-a", "images", "u-1", "") == [order]
 
 
-def test_sweep_requires_a_matching_name_as_well_as_labels() -> None:
+def test_cleanup_selects_only_objects_with_both_our_labels_and_a_matching_name() -> None:
     assert MARKS.sweeps(KORC_PROJECT, meta(OURS))
     assert MARKS.sweeps(EXTERNAL_SECRET, meta(OURS, "reporting-credentials"))
     assert not MARKS.sweeps(SECRET, meta(OURS, "reporting-credentials"))
@@ -83,7 +83,7 @@ def test_sweep_requires_a_matching_name_as_well_as_labels() -> None:
     assert not MARKS.sweeps(KORC_PROJECT, meta({}))
 
 
-def test_a_refusal_names_the_object_and_the_remedy() -> None:
+def test_message_about_a_foreign_object_names_the_object_and_the_remedy() -> None:
     text = describe_foreign_child(KORC_PROJECT, "openstack", "a")
     for part in ("Project openstack/a", "was not created by this order", "put back its labels"):
         assert part in text
@@ -106,7 +106,9 @@ WANTED: dict[str, Any] = {"metadata": {"labels": {"a": "1"}}, "spec": {"ref": {"
         ({}, False),
     ],
 )
-def test_includes_is_true_only_if_an_apply_would_change_nothing(live: dict[str, Any], expected: bool) -> None:
+def test_live_object_counts_as_matching_only_if_an_apply_would_change_nothing(
+    live: dict[str, Any], expected: bool
+) -> None:
     assert includes(live, WANTED) is expected
 
 

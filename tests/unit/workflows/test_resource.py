@@ -196,7 +196,7 @@ def test_service_gets_its_real_name_once_it_exists_and_the_name_is_free() -> Non
 
 
 @pytest.mark.parametrize("annotated", [True, False])
-def test_a_service_of_another_id_is_left_alone_unless_the_order_adopts(annotated: bool) -> None:
+def test_service_whose_keystone_id_changed_is_a_collision_unless_adopt_is_set(annotated: bool) -> None:
     live, service = Live(), manifests.entry(Live().reg, CATALOG).service
     live.ids = {} if annotated else {KORC_SERVICE: "s-1"}
     marked: dict[str, str | None] = {KEYSTONE_ID: "s-1"} if annotated else {}
@@ -259,7 +259,7 @@ def test_user_whose_name_was_taken_meanwhile_is_deleted_and_the_order_collides()
     assert (decision.verdict.reason, does(decision)) == ("ServiceAccountCollision", [(Act.DELETE, *USER)])
 
 
-def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
+def test_user_whose_keystone_id_changed_is_a_collision_and_gets_no_role_or_password() -> None:
     live = with_project_and_password()
     put_user(live, id_="u-2", annotations={KEYSTONE_ID: "u-1", GENERATION: ""})
     wanted = account("reader", create=True)

@@ -36,7 +36,7 @@ def after(seconds):
         pytest.param(READY, {"pause": 5}, NextWait(5, is_backoff=True), id="a failure"),
     ],
 )
-def test_next_wait_follows_from_the_reconciliations_result(result, circumstances, wait):
+def test_each_result_of_a_reconciliation_gives_the_expected_next_wait(result, circumstances, wait):
     assert next_wait(result, Backoff(), NOW, **circumstances)[0] == wait
 
 
@@ -50,11 +50,11 @@ def test_pauses_double_up_to_a_minute_and_then_grow_with_the_age_of_the_failure(
     assert backoff.after_success() == Backoff()
 
 
-def test_two_steps_that_fail_in_one_reconciliation_count_once():
+def test_two_steps_that_fail_in_one_reconciliation_raise_the_backoff_only_once():
     assert Backoff().after_failure(NOW, counted=False).after_failure(NOW, counted=True).pause(NOW) == 10
 
 
-def test_polls_do_not_become_rarer_while_a_controller_is_woken():
+def test_polls_do_not_slow_down_while_a_controller_is_being_prompted_to_retry():
     _, backoff = next_wait(waiting(), Backoff(), NOW)
     _, backoff = next_wait(waiting(), backoff, NOW, woken=Woken.POLL)
     assert next_wait(waiting(retried=True), backoff, after(1300), woken=Woken.POLL)[0].every == 10
@@ -67,7 +67,7 @@ def test_polls_without_progress_become_rarer_until_the_reason_changes():
     assert next_wait(waiting(reason="Other"), backoff, after(1300), woken=Woken.POLL)[0].every == 10
 
 
-def test_retry_within_the_grace_period_is_allowed_only_if_it_ends_in_time():
+def test_unreported_retry_of_an_error_is_allowed_only_if_it_ends_before_the_report_is_due():
     backoff = Backoff().with_grace(NOW, ()).with_grace(after(20), ())
     assert backoff.allows_retry(after(20), timedelta(seconds=3))
     assert not backoff.allows_retry(after(20), timedelta(seconds=4))

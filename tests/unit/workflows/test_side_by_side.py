@@ -25,7 +25,7 @@ async def failing(error: Exception, log: list[str], *, after: float = 0) -> str:
 
 @pytest.mark.row("S20")
 @clock.virtual
-async def test_results_are_returned_in_the_order_of_the_blocks() -> None:
+async def test_parallel_steps_return_their_results_in_the_order_they_were_given() -> None:
     log: list[str] = []
     assert await side_by_side(answering("a", log, after=0.02), answering("b", log)) == ["a", "b"]
     assert log == ["b", "a"], "at the same time"
@@ -34,7 +34,7 @@ async def test_results_are_returned_in_the_order_of_the_blocks() -> None:
 @pytest.mark.row("S20")
 @pytest.mark.parametrize("slow", [0, 1])
 @clock.virtual
-async def test_failure_is_raised_only_after_the_other_block_has_finished(slow: int) -> None:
+async def test_failure_of_a_step_is_raised_only_after_the_parallel_step_has_finished(slow: int) -> None:
     log: list[str] = []
     delays = [0.02 if slow == which else 0 for which in (0, 1)]
     with pytest.raises(OrderChanged):
@@ -43,7 +43,7 @@ async def test_failure_is_raised_only_after_the_other_block_has_finished(slow: i
 
 
 @clock.virtual
-async def test_first_blocks_failure_is_raised_if_both_fail() -> None:
+async def test_first_steps_failure_is_raised_if_both_parallel_steps_fail() -> None:
     log: list[str] = []
     with pytest.raises(StepFailed, match="one"):
         await side_by_side(failing(StepFailed("one"), log, after=0.02), failing(OrderChanged("two"), log))

@@ -189,7 +189,9 @@ def test_message_for_an_unpublished_keystone_names_both_plane_fields() -> None:
 @pytest.mark.row("R03")
 @pytest.mark.parametrize(("cluster", "elsewhere"), [("", "edge-1"), ("edge-1", "")])
 @pytest.mark.parametrize("roles", [None, [], ["Member"], ["member ", "members", "*"], ["reader", "member"]])
-def test_only_the_orders_own_entry_admits_a_role(cluster: str, elsewhere: str, roles: list[str] | None) -> None:
+def test_role_is_allowed_only_by_the_assignment_for_the_orders_namespace_and_cluster(
+    cluster: str, elsewhere: str, roles: list[str] | None
+) -> None:
     entries = [
         {
             "namespace": namespace,

@@ -183,11 +183,11 @@ def users(made, *, declared=1, age=1, grace=None, interval="720h", others=(), lo
         *((users([2], lost=[(kind, 2)]), 3) for kind in (SECRET, BROKER_USER, BROKER_PERMISSION)),
     ],
 )
-def test_wanted_generation_follows_from_each_situation(situation, wanted):
+def test_each_state_of_the_broker_users_gives_the_expected_wanted_generation(situation, wanted):
     assert situation.wanted == wanted
 
 
 @pytest.mark.row("Q11")
-def test_the_next_rotation_follows_the_last_unless_the_schedule_is_off():
+def test_next_rotation_is_one_interval_after_the_last_unless_the_interval_is_zero():
     assert users([2]).reported().next_rotation == NOW + timedelta(days=29)
     assert users([2], interval="0s").reported().next_rotation is None

@@ -23,7 +23,7 @@ def is_woken(children, *conditions, resync=False, **meta):
 
 
 @pytest.mark.parametrize("children", [USERS, DATABASES, FETCHES], ids=lambda each: each.resource.kind)
-def test_child_stuck_in_failure_or_deletion_is_woken_once_per_pause(children):
+def test_controller_of_a_failing_or_terminating_child_is_prompted_to_retry_once_per_pause(children):
     failing = condition("Ready", "False", since=LONG_AGO)
     assert is_woken(children, failing)
     assert is_woken(children, deletionTimestamp=rfc3339(LONG_AGO))
@@ -34,5 +34,5 @@ def test_child_stuck_in_failure_or_deletion_is_woken_once_per_pause(children):
     assert not is_woken(children, failing, annotations={"c5c3.io/woken-at": rfc3339(NOW)}, resync=True)
 
 
-def test_a_child_without_a_controller_is_not_woken():
+def test_no_retry_is_prompted_for_a_child_without_a_controller():
     assert not is_woken(SECRETS, deletionTimestamp=rfc3339(LONG_AGO), resync=True)

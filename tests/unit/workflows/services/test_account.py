@@ -374,7 +374,7 @@ def test_provisioned_account_needs_no_writes() -> None:
     says(decided(live, user), "AccountProvisioned")
 
 
-def test_available_for_an_older_generation_suffices_for_the_user_but_not_the_project() -> None:
+def test_outdated_available_condition_is_accepted_for_the_user_but_not_for_the_project() -> None:
     live = Live()
     whole(live)
     put_user(live, condition("Available", "True", "Success", generation=2))
@@ -384,7 +384,7 @@ def test_available_for_an_older_generation_suffices_for_the_user_but_not_the_pro
 
 
 @pytest.mark.row("A12")
-def test_emptied_annotation_causes_exactly_one_new_generation() -> None:
+def test_emptied_generation_annotation_rotates_the_password_exactly_once() -> None:
     live = Live()
     whole(live, mark="")
     says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
@@ -512,7 +512,7 @@ def test_password_lost_before_it_was_applied_is_recreated_in_the_same_generation
 
 
 @pytest.mark.row("A11")
-def test_password_recreated_after_its_user_is_followed_by_another_generation() -> None:
+def test_password_secret_recreated_for_an_existing_user_causes_another_rotation() -> None:
     """After a restore without Secrets and status, K-ORC adopts the user and Keystone keeps the old password."""
     live = Live()
     whole(live, applied=None)
@@ -604,7 +604,7 @@ def test_foreign_user_object_is_refused_and_gets_no_role() -> None:
     }
 
 
-def test_no_role_is_assigned_while_a_latched_user_is_probed() -> None:
+def test_user_with_a_terminal_korc_error_collides_and_gets_no_role_if_its_probe_finds_a_user() -> None:
     live, user = Live(), account("reader", create=True)
     live.put(manifests.project(live.reg, user), *DONE, id_="project-0")
     put_secret(live, 1)
@@ -639,7 +639,7 @@ def test_pending_user_probe_is_reported_before_a_project_error() -> None:
 
 
 @pytest.mark.row("A17")
-def test_the_wait_names_the_project_then_the_user_then_the_password_then_the_roles() -> None:
+def test_wait_message_names_the_first_unready_of_project_user_password_and_roles() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     live.put(manifests.role_import(live.reg, "reader"), WORKING)
@@ -700,7 +700,7 @@ def test_a_foreign_assignment_is_refused() -> None:
     assert "was not created by this order" in says(decided(live, user), "ServiceAccountError")
 
 
-def test_assignment_that_korc_created_but_could_not_find_is_unlatched() -> None:
+def test_terminal_error_is_cleared_if_korc_created_an_assignment_but_could_not_find_it() -> None:
     """K-ORC's list after the PUT failed. No probe is needed, because the assignment can only be ours."""
     live, user = Live(), account("reader", create=True)
     whole(live, user)
@@ -894,7 +894,7 @@ def test_foreign_role_import_gets_no_assignment() -> None:
 
 
 @pytest.mark.row("S03", "S27")
-def test_undeclared_account_has_no_status_and_waits_until_its_children_are_gone() -> None:
+def test_account_omitted_from_the_spec_has_no_status_and_waits_until_its_children_are_gone() -> None:
     live = Live()
     decision = decided(live, None)
     says(decision, "AccountNotDeclared")

@@ -113,7 +113,7 @@ def test_own_service_makes_the_catalog_ready_and_a_leftover_probe_is_deleted() -
 
 @pytest.mark.row("S12")
 @pytest.mark.parametrize("what", ["service", "probe", "endpoint"])
-def test_a_foreign_object_is_refused_and_never_written(what: str) -> None:
+def test_foreign_object_with_a_catalog_childs_name_is_reported_and_never_written(what: str) -> None:
     live = Live()
     if what == "probe":
         live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, labels={})
@@ -214,7 +214,7 @@ def test_child_available_only_for_an_older_generation_is_not_ready(which: str) -
     assert says(decided(live), "WaitingForCatalog").endswith("K-ORC has not reported on its latest change yet")
 
 
-def test_a_wait_on_an_external_plane_is_classified_by_the_one_object_waited_on() -> None:
+def test_wait_on_an_external_plane_takes_its_reason_only_from_the_child_being_waited_for() -> None:
     live = Live(plane(external=URL))
     whole(live)
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), DENIED, id_="e")
@@ -283,7 +283,7 @@ def test_adopt_does_not_take_a_service_that_another_managed_child_owns() -> None
 LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 
 
-def test_latched_service_without_an_id_is_cleared_only_after_a_fresh_probe() -> None:
+def test_terminal_korc_error_of_a_service_without_an_id_is_cleared_only_after_a_fresh_probe() -> None:
     live = Live()
     whole(live)
     live.put(manifests.entry(live.reg, TWO).service, *LATCHED)
@@ -300,7 +300,7 @@ def test_latched_service_without_an_id_is_cleared_only_after_a_fresh_probe() -> 
     says(decided(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
 
 
-def test_a_latched_endpoint_is_cleared() -> None:
+def test_terminal_korc_error_of_an_endpoint_is_cleared() -> None:
     live = Live()
     whole(live)
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *LATCHED)
@@ -311,7 +311,7 @@ def test_a_latched_endpoint_is_cleared() -> None:
 
 
 @pytest.mark.row("S03", "S13")
-def test_undeclared_catalog_is_true_once_its_children_are_gone() -> None:
+def test_catalog_omitted_from_the_spec_has_a_true_condition_once_its_children_are_gone() -> None:
     live = Live()
     decision = decided(live, None)
     says(decision, "CatalogNotDeclared")

@@ -222,5 +222,5 @@ def test_push_and_fetch_use_the_planes_store() -> None:
     assert delivery.external_secret(shared, "abc", "1")["spec"]["secretStoreRef"] == store
 
 
-def test_default_test_plane_gives_the_same_clouds_yaml() -> None:
+def test_plane_with_default_settings_gives_the_expected_clouds_yaml() -> None:
     assert clouds_yaml(registration(over=plane()), account(), PASSWORD) == DOCUMENT.encode()

@@ -60,7 +60,7 @@ def test_a_refusal_names_the_plane_the_namespace_and_the_field() -> None:
 
 
 @pytest.mark.row("S03")
-def test_gate_refusal_is_reported_on_declared_blocks_only() -> None:
+def test_gate_refusal_is_reported_on_catalog_and_account_only_if_they_are_in_the_spec() -> None:
     gate = shared.admin_credential(plane(ready=False))
     assert gate is not None
     both = KIND.refused(BOTH, gate)
@@ -77,7 +77,7 @@ def test_gate_refusal_is_reported_on_declared_blocks_only() -> None:
     assert KIND.undeclared({"account": BOTH["account"]}).fields == {"catalog": None}
 
 
-def test_name_too_long_for_a_label_is_reported_as_each_blocks_error() -> None:
+def test_name_too_long_for_a_label_is_reported_as_an_error_of_both_catalog_and_account() -> None:
     gate = shared.order_name(order("x" * 64))
     assert gate is not None
     assert [v.reason for v in KIND.refused(BOTH, gate)] == ["CatalogError", "ServiceAccountError"]
@@ -100,7 +100,7 @@ REGISTERED = verdict("CatalogReady", True, "CatalogRegistered")
 
 
 @pytest.mark.row("S13")
-def test_block_counts_as_swept_only_if_its_condition_is_true_at_the_current_generation() -> None:
+def test_account_counts_as_cleaned_up_only_if_its_condition_is_true_at_the_current_generation() -> None:
     for account, swept in (
         (verdict("AccountReady", True, "AccountProvisioned"), True),
         (gates.undeclared("account"), True),
@@ -113,7 +113,7 @@ def test_block_counts_as_swept_only_if_its_condition_is_true_at_the_current_gene
 
 @pytest.mark.row("S13", "S03")
 @pytest.mark.parametrize("reason", ["ControlPlaneNotFound", "NamespaceNotAllowed", "WaitingForAdminCredential"])
-def test_undeclared_block_of_a_frozen_order_does_not_count_as_swept(reason: str) -> None:
+def test_account_removed_from_a_frozen_order_does_not_count_as_cleaned_up(reason: str) -> None:
     """The block may have been taken out of the order while the gate was shut: its children are there still."""
     frozen = status(verdict("CatalogReady", False, reason), gates.undeclared("account"))
     assert not gates.was_swept(frozen, 1, "account")

@@ -136,7 +136,7 @@ def test_changed_service_is_deleted_along_with_its_endpoints() -> None:
         assert decision.fields["catalog"]["serviceID"] == ""
 
 
-def test_child_edited_by_hand_is_not_treated_as_a_former_identity() -> None:
+def test_child_renamed_by_hand_is_not_replaced_as_if_the_spec_had_changed() -> None:
     live = there()
     edited = manifests.user(live.reg, account(create=True, userName="theirs"), 1, "1")
     live.put(edited, *DONE, id_="user-0")
@@ -169,7 +169,7 @@ def test_imported_project_is_replaced_only_if_it_has_resolved_to_another_project
     assert replaced(live, referenced) == FormerIdentity(), "one that has found nothing looks for another"
 
 
-def test_claim_distinguishes_a_renamed_admin_domain_from_another_domain() -> None:
+def test_claims_decide_whether_a_changed_domain_name_is_a_rename_or_replaces_the_user() -> None:
     """Both look alike: a user in the plane's import, and an account that names another domain than the plane's."""
     live = there(domainName="Default")
     live.reg = replace(live.reg, plane=plane(domainName="Ops"))

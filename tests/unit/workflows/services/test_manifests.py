@@ -34,7 +34,7 @@ PASSWORD_CLOUD = {"secretName": "cp-admin-password-cloud", "cloudName": "admin"}
 
 
 @pytest.mark.row("S09")
-def test_the_prefix_hashes_namespace_and_name() -> None:
+def test_child_name_prefix_has_a_hash_of_the_orders_namespace_and_name() -> None:
     assert manifests.prefix(order()) == P
     assert manifests.prefix(order(namespace="team-b")) == f"images-{eight_hex('team-b/images')}-registration-"
     assert manifests.prefix(order("a.b")) == f"a.b-{eight_hex('team-a/a.b')}-registration-"
@@ -276,7 +276,7 @@ def names(*blocks: Any) -> set[str]:
     return {child["metadata"]["name"] for child in everything(registration(), blocks)}
 
 
-def test_sweep_keeps_every_declared_child() -> None:
+def test_cleanup_keeps_every_child_that_the_spec_declares() -> None:
     full = spec(*FULL)
     assert {name for name in names(*FULL) if not sweep.keeps(order(), full)(name)} == set()
     for name in names(*FULL):
@@ -284,7 +284,7 @@ def test_sweep_keeps_every_declared_child() -> None:
     assert sweep.keeps(order(), full)(f"{P}password-v41"), "superseded ones are not the sweep's"
 
 
-def test_sweep_selects_removed_endpoints_and_roles() -> None:
+def test_cleanup_selects_the_endpoints_and_roles_removed_from_the_spec() -> None:
     entry, user = FULL
     public, admin = entry.endpoints
     less = spec(entry.model_copy(update={"endpoints": (admin,)}), user.model_copy(update={"roles": ("reader",)}))
@@ -294,7 +294,7 @@ def test_sweep_selects_removed_endpoints_and_roles() -> None:
 
 
 @pytest.mark.parametrize("kept", ["catalog", "account", "nothing"])
-def test_sweep_selects_every_child_of_a_removed_block(kept: str) -> None:
+def test_cleanup_selects_every_child_of_a_catalog_or_account_removed_from_the_spec(kept: str) -> None:
     entry, user = FULL
     left = spec(entry if kept == "catalog" else None, user if kept == "account" else None)
     went = [c for c in everything(registration(), FULL) if not sweep.keeps(order(), left)(c["metadata"]["name"])]
@@ -304,7 +304,7 @@ def test_sweep_selects_every_child_of_a_removed_block(kept: str) -> None:
     assert len(went) == len(of_block)
 
 
-def test_names_outside_the_prefix_are_not_children() -> None:
+def test_names_without_the_orders_prefix_do_not_count_as_its_children() -> None:
     for name in ("images", "images-credentials2", "xx" + P, "images-registration-user", "other-credentials"):
         assert not is_child(name)
 

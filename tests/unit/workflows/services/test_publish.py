@@ -81,7 +81,7 @@ def whole(live: Live) -> None:
 
 
 @pytest.mark.row("A18")
-def test_source_push_and_fetch_are_written_in_sequence() -> None:
+def test_source_secret_push_secret_and_external_secret_are_written_in_sequence() -> None:
     live = Live()
     waits(decided(live), (Act.APPLY, SOURCE))
     put_source(live)
@@ -168,7 +168,7 @@ def test_rotated_password_is_pushed_and_fetched_before_the_account_is_ready() ->
     says(decided(live, new), "AccountProvisioned")
 
 
-def test_a_later_push_of_the_same_content_is_fetched_once_more() -> None:
+def test_repeated_push_of_the_same_content_makes_the_external_secret_sync_again() -> None:
     live = Live()
     whole(live)
     put_push(live, synced="1-z")
@@ -256,7 +256,7 @@ def test_restored_delivered_secret_with_our_labels_is_accepted() -> None:
 
 @pytest.mark.row("S12")
 @pytest.mark.parametrize("what", ["source", "push", "fetch"])
-def test_a_foreign_object_is_refused(what: str) -> None:
+def test_foreign_source_secret_push_secret_or_external_secret_is_reported_as_an_error(what: str) -> None:
     live = Live()
     whole(live)
     for body in (
@@ -334,7 +334,7 @@ def test_a_stale_fetch_is_repeated_once_after_a_pause(age: int, fetched: str, re
     waits(decided(live), (Act.APPLY, FETCH))
 
 
-def test_inherited_labels_cause_a_fetch_on_a_later_change_but_not_at_the_upgrade() -> None:
+def test_changed_order_labels_resync_the_external_secret_except_right_after_an_upgrade() -> None:
     live = Live()
     whole(live)
     source = live.children[name := Key(SECRET, "team-a", f"{P}source")]

@@ -78,7 +78,7 @@ def test_dependents_are_deleted_first_and_managed_children_before_probes(gone: b
 
 
 @pytest.mark.row("S14")
-def test_sweep_needs_both_labels_and_name_and_keeps_declared_children() -> None:
+def test_cleanup_deletes_only_undeclared_children_that_have_our_labels_and_name_prefix() -> None:
     live = whole()
     for name, labels in ((f"{P}endpoint-internal", {}), ("not-ours", manifests.labels(live.reg.ref))):
         body = {"kind": KORC_ENDPOINT, "metadata": {"name": name, "namespace": "openstack", "labels": labels}}
@@ -89,7 +89,7 @@ def test_sweep_needs_both_labels_and_name_and_keeps_declared_children() -> None:
 
 
 @pytest.mark.row("S13")
-def test_removed_block_is_deleted_entirely_and_the_other_block_stays() -> None:
+def test_removing_catalog_or_account_deletes_all_its_children_and_keeps_those_of_the_other() -> None:
     live = whole()
     assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service", "Region"}
     account = does(swept(live, ENTRY, None))
