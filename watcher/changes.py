@@ -12,7 +12,7 @@ import json
 from typing import Any
 
 from activities.clients.kube.cluster import Object
-from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, NOT_REPORTED, PAUSED
+from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, NOT_REPORTED, is_paused
 from workflows.keystone import korc
 from workflows.keystone.adoption import INTERIM, KEYSTONE_ID
 from workflows.logins.passwords import GENERATION
@@ -62,7 +62,7 @@ def plane(body: Object) -> object:
     """Returns the facts of a plane: its generation, pause, deletion, each condition's status, and `probed_login`."""
     meta = _meta(body)
     states = [[condition.get("type"), condition.get("status")] for condition in raw_conditions(body)]
-    paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
+    paused = is_paused(meta.get("annotations"))
     return [_uid_and_deletion(meta), meta.get("generation"), paused, sorted(map(str, states)), probed_login(body)]
 
 

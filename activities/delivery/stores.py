@@ -21,7 +21,7 @@ from workflows.api.meta import find, is_true
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
 from workflows.children.removal import Removing
 from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES, STORE_GRACE, overdue_pushes
-from workflows.delivery.store import describe_deleted, describe_pause, release
+from workflows.delivery.store import describe_deleted, describe_recheck, release
 from workflows.reconcile.observed import Seen, child_of, reference
 
 
@@ -46,7 +46,7 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
     if ready is None:
         return f"{named} is not ready (External Secrets has not reported on it yet)."
     fault = f"{named} is not ready (External Secrets: {ready.reason}: {ready.message})."
-    return fault if _is_served(ctx, store) else f"{fault} {describe_pause(store)}"
+    return fault if _is_served(ctx, store) else f"{fault} {describe_recheck(store)}"
 
 
 async def is_being_deleted(ctx: StepContext, namespace: str) -> bool:
@@ -54,7 +54,7 @@ async def is_being_deleted(ctx: StepContext, namespace: str) -> bool:
     return store is not None and store.deleting
 
 
-async def attend(ctx: StepContext, namespace: str) -> None:
+async def release_or_wake(ctx: StepContext, namespace: str) -> None:
     """Helps the plane's secret store in this namespace to become usable again.
 
     If the store is being deleted, the order's PushSecret stops holding it. If it is failing, External Secrets is woken.

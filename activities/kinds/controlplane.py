@@ -61,7 +61,7 @@ async def probe_plane(ctx: StepContext) -> Decision:
         await projection.list(ctx.plane.namespace, (SECRET,), contents=True)
         await projection.get_missing(
             *manifests.korcs_logins(children),
-            manifests.probes_login(children, values.digest),
+            manifests.probe_secret(children, values.digest),
             manifests.probe(children),
             manifests.search(children),
             manifests.record(children),
@@ -206,7 +206,7 @@ async def _probing(ctx: StepContext, source: logins.LoginSource, values: logins.
     if probing.record(seen) is not None:
         return probing
     present = await ctx.management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
-    return replace(probing, has_moved=logins.has_other_url(plane, text_of(present, DOCUMENT)))
+    return replace(probing, has_moved=logins.lacks_plane_url(plane, text_of(present, DOCUMENT)))
 
 
 async def _has_children(ctx: StepContext) -> bool:
@@ -235,7 +235,7 @@ def _fill(children: Manifests, values: logins.LoginValues, body: Object) -> Obje
     """Puts the login into a Secret that is about to be written."""
     if body["kind"] != SECRET:
         return body
-    if body == manifests.probes_login(children, values.digest):
+    if body == manifests.probe_secret(children, values.digest):
         return with_values(body, values.for_probe)
     return with_values(body, values.for_korc)
 

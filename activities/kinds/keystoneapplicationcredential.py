@@ -39,7 +39,7 @@ async def provision_credential(ctx: StepContext) -> Decision:
     """Checks the references, then makes, switches and removes generations."""
     if ctx.options.backup and ctx.inputs.order.status.get("credentialGeneration"):
         # The store serves the delivery, which runs for a live credential even if this step refuses the order.
-        await stores.attend(ctx, ctx.plane.namespace)
+        await stores.release_or_wake(ctx, ctx.plane.namespace)
     targets = await references.targets(ctx)
     if refused := decide.check_references(ctx.inputs, targets):
         return await credentials.suspend(ctx, refused)

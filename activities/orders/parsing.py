@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from activities.clients.kube.cluster import Object
-from workflows.api.controlplane import PAUSED, without_consents
+from workflows.api.controlplane import PAUSED, is_paused, without_consents
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.lockout import Lockout, LockoutPhase, version_of
 from workflows.api.orders.mariadbdatabase import REFRESH
@@ -23,7 +23,7 @@ def parse_order(raw: Object, finalizer: str, check_every: float) -> OrderSeen:
     spec = raw.get("spec") or {}
     if raw.get("kind") == CONTROL_PLANE.kind:
         spec = without_consents(spec)  # each step's input is stored in the history
-    paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
+    paused = is_paused(meta.get("annotations"))
     return OrderSeen(
         uid=meta["uid"],
         generation=meta.get("generation") or 0,

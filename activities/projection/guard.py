@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from activities.clients.kube.cluster import Cluster, Object
 from activities.projection.errors import Moved, StepExpired
-from workflows.api.controlplane import PAUSED, ControlPlane, plane_for
+from workflows.api.controlplane import ControlPlane, is_paused, plane_for
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile.gates import Gate
 from workflows.reconcile.order import OrderRef
@@ -118,5 +118,5 @@ class WriteGuard:
         return await self._planes.reads.after(self._begun, CONTROL_PLANE, namespace, name)
 
 
-def _paused(found: Object | None) -> bool:
-    return ((found or {}).get("metadata", {}).get("annotations") or {}).get(PAUSED) == "true"
+def _paused(live: Object | None) -> bool:
+    return live is not None and is_paused(live["metadata"].get("annotations"))

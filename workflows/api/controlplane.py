@@ -210,7 +210,7 @@ class ControlPlane(Model):
 
     @property
     def paused(self) -> bool:
-        return self.metadata.annotations.get(PAUSED) == "true"
+        return is_paused(self.metadata.annotations)
 
     def lean(self) -> ControlPlane:
         """Returns the plane without the fields that gates and decisions ignore, to keep histories small."""
@@ -254,6 +254,13 @@ class ControlPlane(Model):
 
 PAUSED = "c5c3.io/paused"
 """Annotation of an order or a plane that stops all writes except the status."""
+
+
+def is_paused(annotations: Mapping[str, str] | None) -> bool:
+    """True if these annotations pause their order or plane. Only the exact value `true` does."""
+    return annotations is not None and annotations.get(PAUSED) == "true"
+
+
 ACCEPT = "c5c3.io/accept-keystone"
 """Annotation of a served plane: the id of another Keystone that it may move to, although it has children."""
 

@@ -102,7 +102,7 @@ class Controller:
 
     def is_retried(self, child: Child, now: datetime) -> bool:
         """True if the order keeps waking the controller for this child, and so needs a reconciliation every minute."""
-        return WAKE_UPS.go_on(child, now, self.failed_at(child))
+        return WAKE_UPS.should_continue(child, now, self.failed_at(child))
 
 
 class Retrying(Controller):

@@ -62,7 +62,7 @@ class Attempts:
         """Returns the annotations that record one more attempt."""
         return {self.time_key: rfc3339(now), self.count_key: str(self._count(child, now) + 1)}
 
-    def go_on(self, child: Child, now: datetime, failed_at: datetime | None) -> bool:
+    def should_continue(self, child: Child, now: datetime, failed_at: datetime | None) -> bool:
         """True if the attempts are to continue at the full rate, because the controller's failure is recent.
 
         It is False without a failure, and after about four hours of failing, or as many attempts as take that long.

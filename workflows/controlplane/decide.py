@@ -74,7 +74,7 @@ def decide_cleanup(probing: Probing, seen: Seen) -> Removing:
     if record is None or seen.now - record.recorded_at < PATIENCE:
         return Removing(writes=writes)  # a step of an order may still read the CA of the former login
 
-    prefix = manifests.probes_login(children, "")["metadata"]["name"]
+    prefix = manifests.probe_secret(children, "")["metadata"]["name"]
     in_use = {prefix + probing.digest, prefix + record.digest, *logins.secret_names(probing.plane)}
     for secret in seen.of_kind(SECRET):
         meta = secret.metadata
@@ -115,7 +115,7 @@ def _recording(probing: Probing, keystone_id: str, seen: Seen) -> Write:
     plane = probing.plane
     authority = SecretKeyRef()
     if CACERT in probing.for_probe:
-        secret = manifests.probes_login(probing.children, probing.digest)
+        secret = manifests.probe_secret(probing.children, probing.digest)
         authority = SecretKeyRef(name=secret["metadata"]["name"], key=CACERT)
     record = probed.ProbedLogin(
         digest=probing.digest,

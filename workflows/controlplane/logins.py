@@ -129,7 +129,7 @@ def values_of(plane: ControlPlane, source: LoginSource, bundle: str) -> LoginVal
     )
 
 
-def has_other_url(plane: ControlPlane, document: str) -> bool:
+def lacks_plane_url(plane: ControlPlane, document: str) -> bool:
     """True if this `clouds.yaml` has clouds, and none of them has the Keystone URL of the plane's spec."""
     try:
         entries = _mapping(yaml.safe_load(document), "clouds").values()

@@ -66,7 +66,7 @@ def korcs_logins(children: Manifests) -> tuple[dict[str, Any], ...]:
     return (writing,) if reading == writing else (writing, reading)
 
 
-def probes_login(children: Manifests, digest: str) -> dict[str, Any]:
+def probe_secret(children: Manifests, digest: str) -> dict[str, Any]:
     """Returns the Secret with which K-ORC logs in to probe the admin login that has this digest.
 
     The Secret stays after a successful probe, because orders read Keystone's CA certificate from it.
@@ -124,5 +124,5 @@ def _secret(children: Manifests, name: str) -> dict[str, Any]:
 
 def _probe(children: Manifests, suffix: str, digest: str, import_: dict[str, Any]) -> dict[str, Any]:
     body = children.child(KORC_ROLE, f"{suffix}{answers.PROBE}", {LOGIN: digest})
-    cloud = {"secretName": probes_login(children, digest)["metadata"]["name"], "cloudName": children.plane.cloud_name}
+    cloud = {"secretName": probe_secret(children, digest)["metadata"]["name"], "cloudName": children.plane.cloud_name}
     return answers.importing(body, cloud, import_)

@@ -100,7 +100,7 @@ def _own_probes(children: Manifests, seen: Seen) -> list[Child]:
 def _write_probes_secret(probing: Probing, seen: Seen) -> Decision | None:
     """Writes the Secret from which the login is probed. Returns None once it has the login."""
     children = probing.children
-    body = manifests.probes_login(children, probing.digest)
+    body = manifests.probe_secret(children, probing.digest)
     live = seen.of(body)
     obstacle = foreign_or_deleting(live, children.marks) if live else None
     if live is not None and obstacle is not None:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from workflows.api.child import Child
-from workflows.api.controlplane import PAUSED, ControlPlane
+from workflows.api.controlplane import PAUSED, ControlPlane, is_paused
 from workflows.api.meta import Condition, find, is_true
 from workflows.api.orders.keystoneservice import AccountStatus, KeystoneServiceSpec
 from workflows.credentialrotation import reasons
@@ -153,7 +153,7 @@ def delivers_password(service: Body) -> bool:
 
 
 def _account_paused(service: Body, key: str, plane: ControlPlane) -> Verdict | None:
-    if (service["metadata"].get("annotations") or {}).get(PAUSED) == "true":
+    if is_paused(service["metadata"].get("annotations")):
         return _paused(f"KeystoneService {key}")
     if plane.paused:
         return _paused(f"ControlPlane {plane.key}")

@@ -58,7 +58,7 @@ def describe_deleted(store: Child) -> str:
     )
 
 
-def describe_pause(store: Child) -> str:
+def describe_recheck(store: Child) -> str:
     """Returns a sentence on when External Secrets checks a failing store again, and how a person can hasten that.
 
     It is for stores that the product may not write, and so cannot wake.

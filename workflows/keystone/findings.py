@@ -15,6 +15,6 @@ UNCHECKED = "NotCheckedInKeystone"
 """The reason of a True condition if Keystone did not answer the last resync."""
 
 
-def is_reported(status: Mapping[str, Any]) -> bool:
+def has_finding(status: Mapping[str, Any]) -> bool:
     """True if an order with this status reports a resource that is missing, disabled or changed in Keystone."""
     return any(condition.get("reason") in REASONS for condition in status.get("conditions") or ())

@@ -55,10 +55,10 @@ class _Korc(Controller):
     def may_delete(self, child: Child, sweep: Sweep) -> ChildState:
         """Returns READY if the child may be deleted now, or else the first obstacle with its writes."""
         return (
-            _stands_for_foreign(child, sweep)
-            or _finalizers_out_of_order(child, sweep)
-            or _may_find_foreign(child, sweep)
-            or _keystone_answers(child, sweep)
+            _check_adopted_foreign(child, sweep)
+            or _check_finalizers(child, sweep)
+            or _check_child_without_id(child, sweep)
+            or _await_keystone(child, sweep)
         )
 
     def needs(self, child: Child) -> set[str]:
@@ -123,7 +123,7 @@ def _needed_for_deletions(sweep: Sweep, plane: ControlPlane, revocations: Sequen
     return needs
 
 
-def _stands_for_foreign(child: Child, sweep: Sweep) -> ChildState | None:
+def _check_adopted_foreign(child: Child, sweep: Sweep) -> ChildState | None:
     """Detaches a child whose resource in Keystone is not the order's, so that it stays. Returns None for any other."""
     if not _would_delete_foreign(child, sweep.seen):
         return None
@@ -131,7 +131,7 @@ def _stands_for_foreign(child: Child, sweep: Sweep) -> ChildState | None:
     return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(child),))
 
 
-def _finalizers_out_of_order(child: Child, sweep: Sweep) -> ChildState | None:
+def _check_finalizers(child: Child, sweep: Sweep) -> ChildState | None:
     """Repairs the finalizers of a child from a backup before it is deleted. Returns None if they need no repair.
 
     A finalizer that the restore has set would block the deletion forever. Without K-ORC's own, the resource would stay.
@@ -150,7 +150,7 @@ def _finalizers_out_of_order(child: Child, sweep: Sweep) -> ChildState | None:
     return None
 
 
-def _may_find_foreign(child: Child, sweep: Sweep) -> ChildState | None:
+def _check_child_without_id(child: Child, sweep: Sweep) -> ChildState | None:
     """Protects a foreign resource from a child without an id, for which K-ORC would delete whatever has the name.
 
     A probe searches for the name, and the child is detached if a foreign resource has it. Returns None once deleting
@@ -172,7 +172,7 @@ def _may_find_foreign(child: Child, sweep: Sweep) -> ChildState | None:
     return obstacle
 
 
-def _keystone_answers(child: Child, sweep: Sweep) -> ChildState:
+def _await_keystone(child: Child, sweep: Sweep) -> ChildState:
     """Returns READY once Keystone is shown to answer, so that K-ORC will not take an outage for a finished deletion.
 
     A Service also waits for the search for foreign endpoints. A role assignment or a credential also waits for the

@@ -33,8 +33,8 @@ def failed_at(child: Child) -> datetime | None:
 def is_retried(child: Child, now: datetime) -> bool:
     """True if the child is failing and the order still wakes or unlatches it often, as it does in the first hours."""
     if korc.transport_latched(child) and not korc.login_refused(child):
-        return korc.CLEARINGS.go_on(child, now, korc.reported_at(child))
-    return WAKE_UPS.go_on(child, now, failed_at(child))
+        return korc.CLEARINGS.should_continue(child, now, korc.reported_at(child))
+    return WAKE_UPS.should_continue(child, now, failed_at(child))
 
 
 def plain_wake_up(child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:

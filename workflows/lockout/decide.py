@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from workflows.api.controlplane import PAUSED, ControlPlane
+from workflows.api.controlplane import PAUSED, ControlPlane, is_paused
 from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase, Report, version_of
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind
@@ -61,7 +61,7 @@ class TenantOrder:
 
     @property
     def paused(self) -> bool:
-        return self.meta.annotations.get(PAUSED) == "true"
+        return is_paused(self.meta.annotations)
 
     @property
     def frozen_by(self) -> Gate | None:

@@ -96,7 +96,7 @@ async def _check_store(ctx: ServiceContext) -> Decision | None:
     """
     if not (fault := await stores.store_fault(ctx, ctx.inputs.ref.namespace)):
         return None
-    await stores.attend(ctx, ctx.inputs.ref.namespace)
+    await stores.release_or_wake(ctx, ctx.inputs.ref.namespace)
     if ctx.plane.store_ref["kind"] not in STORE_KINDS:
         return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, fault))
     status = ctx.status.model_copy(update={"secret_name": delivery.consumer_name(ctx.inputs.ref)})

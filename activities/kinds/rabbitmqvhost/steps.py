@@ -30,7 +30,7 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 async def provision_vhost(ctx: StepContext) -> Decision:
     """Makes the vhost, and makes, switches and removes generations of its user."""
     if ctx.options.backup:
-        await stores.attend(ctx, ctx.plane.namespace)
+        await stores.release_or_wake(ctx, ctx.plane.namespace)
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
         try:

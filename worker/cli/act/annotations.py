@@ -18,7 +18,7 @@ from worker.cli import lookup, orders
 from worker.cli.errors import NotDone, complain
 from worker.cli.orders import Order
 from worker.cli.reach import Reach, forbidden
-from workflows.api.controlplane import PAUSED
+from workflows.api.controlplane import is_paused
 from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
 from workflows.api.requests import LAST_RESYNC, RESYNC_REQUESTED
 from workflows.reconcile.order import OrderRef
@@ -62,7 +62,7 @@ class Subject:
 
     @property
     def paused(self) -> bool:
-        return self.annotations.get(PAUSED) == "true"
+        return is_paused(self.annotations)
 
     @property
     def is_answered(self) -> bool:

@@ -9,7 +9,7 @@ from worker.cli import show
 from worker.cli.act.annotations import ATTEMPTS, Subject
 from worker.cli.errors import complain
 from worker.cli.reach import Reach
-from workflows.api.controlplane import PAUSED
+from workflows.api.controlplane import PAUSED, is_paused
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Model
 from workflows.reconcile.order import OrderRef, plane_of
@@ -58,5 +58,5 @@ async def _set_paused(reach: Reach, ref: OrderRef, *, paused: bool) -> PauseResu
 async def _warn_of_paused_plane(reach: Reach, namespace: str, name: str) -> None:
     with suppress(ClusterError):  # a tenant may not read the plane
         plane = await (await reach.clusters()).management.get(CONTROL_PLANE, namespace, name)
-        if plane and plane["metadata"].get("annotations", {}).get(PAUSED) == "true":
+        if plane and is_paused(plane["metadata"].get("annotations")):
             complain(f"ControlPlane {namespace}/{name} has {PAUSED} too, so the order stays paused")

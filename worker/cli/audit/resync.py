@@ -13,7 +13,7 @@ from worker.cli.audit.inventory import Inventory
 from worker.cli.doctor.check import in_batches
 from worker.cli.orders import Order
 from worker.cli.reach import Reach, cause
-from workflows.keystone.findings import is_reported
+from workflows.keystone.findings import has_finding
 
 
 def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collection[str]) -> list[Order]:
@@ -33,7 +33,7 @@ def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collecti
             continue
         if order.deleting or inventory.lockout_of(order):
             continue  # it would not ask Keystone
-        if order.ref.workflow_id in with_finding or is_reported(order.status):
+        if order.ref.workflow_id in with_finding or has_finding(order.status):
             orders.append(order)
     return orders
 
