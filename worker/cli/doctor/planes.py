@@ -13,7 +13,7 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
-from worker.cli.doctor import brokers, stores
+from worker.cli.doctor import brokers, spelling, stores
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
 from worker.cli.doctor.stores import AREA, not_ready
 from worker.cli.errors import NotDone
@@ -39,7 +39,8 @@ async def planes_of(clusters: Clusters) -> list[ControlPlane]:
 
 
 async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
-    planes = await planes_of(clusters)
+    listed = (await clusters.management.list(CONTROL_PLANE))["items"]
+    planes = [ControlPlane.model_validate(raw) for raw in listed]
     if not planes:
         remedy = "every order names the plane that serves it: `c5c3-orders plane init` prints one"
         return [warn(AREA, "there is no ControlPlane", remedy)]
@@ -48,7 +49,9 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     pending += [brokers.checks(clusters.management, plane, orders) for plane in planes]
     pending.append(stores.checks(clusters.management, planes, orders))
     results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
-    return [check for result in (*results, *map(_duplicates, planes)) for check in result]
+    results += map(_duplicates, planes)
+    results += map(spelling.checks, listed)
+    return [check for result in results for check in result]
 
 
 def _duplicates(plane: ControlPlane) -> list[Check]:

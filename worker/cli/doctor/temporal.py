@@ -23,13 +23,15 @@ from worker.encryption import CannotOpen
 from worker.runtime import temporal
 from worker.runtime.temporal import TemporalUnusable
 from workflows.api.kinds import CONTROL_PLANE
+from workflows.lockout import contract
 from workflows.reconcile.order import OrderRef
 from workflows.run import search
 
 AREA = "temporal"
 _YOUNG = timedelta(seconds=20)
 """A younger order may have no run yet, or its run may not be in visibility yet."""
-_OPEN = 'ExecutionStatus = "Running" AND TaskQueue = "{}"'
+_OPEN = f'ExecutionStatus = "Running" AND WorkflowType != "{contract.WORKFLOW}" AND TaskQueue = "{{}}"'
+"""Selects the open runs of orders and planes. A lockout's run has no order, and answers no query."""
 _ANSWER = timedelta(seconds=5)
 _START = "start `c5c3-orders worker` with C5C3_TEMPORAL_ADDRESS, namespace and task queue as here"
 

@@ -1,0 +1,51 @@
+"""Finds misspelt fields in a ControlPlane.
+
+Its CRD keeps unknown fields, because CobaltCore's planes have many more. So the API server accepts a misspelt field,
+which then has no effect. A field counts as misspelt if its name is close to that of a known field which is not set.
+"""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Iterator
+
+from pydantic import BaseModel
+
+from activities.clients.kube.cluster import Object
+from worker.cli.doctor.check import Check, warn
+from worker.cli.doctor.stores import AREA
+from workflows.api.controlplane import ControlPlane
+from workflows.controlplane import rivals
+
+_SIMILARITY = 0.75
+"""How close two names must be, from 0 to 1. `passwordSecret` and `caBundleRef` pass, and unrelated fields do not."""
+
+
+def checks(raw: Object) -> list[Check]:
+    """Warns about each misspelt field of a plane that c5c3-orders would serve. CobaltCore validates its own planes."""
+    if not rivals.is_servable(raw):
+        return []
+    plane = ControlPlane.model_validate(raw)
+    return [
+        warn(AREA, f"{plane.key}: the field {path} is unknown, and has no effect", f"did you mean {meant}?")
+        for path, meant in dict(_misspelt(raw["spec"], plane.spec, "spec")).items()
+    ]
+
+
+def _misspelt(written: object, parsed: object, path: str) -> Iterator[tuple[str, str]]:
+    """Yields the path of each misspelt field in `written`, and the name that was probably meant.
+
+    parsed  the model that `written` was parsed into, which knows the valid names
+    """
+    if isinstance(written, list) and isinstance(parsed, tuple):
+        for item, parsed_item in zip(written, parsed, strict=False):
+            yield from _misspelt(item, parsed_item, f"{path}[]")
+    if not isinstance(written, dict) or not isinstance(parsed, BaseModel):
+        return
+    attributes = {field.alias or name: name for name, field in type(parsed).model_fields.items()}
+    unset = [name for name in attributes if name not in written]
+    for name, value in written.items():
+        if name in attributes:
+            yield from _misspelt(value, getattr(parsed, attributes[name]), f"{path}.{name}")
+        elif close := difflib.get_close_matches(name, unset, 1, _SIMILARITY):
+            yield f"{path}.{name}", close[0]
