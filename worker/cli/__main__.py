@@ -221,7 +221,7 @@ main = MainGroup(
     _COMMANDS,
     help="Inspect, repair and serve the orders of an OpenStack control plane.",
     epilog="\b\nExamples:\n  c5c3-orders wait -f tenant.yaml"
-    "\n  c5c3-orders list --not-ready\n  c5c3-orders explain keystoneproject/reporting -n team-a"
+    "\n  c5c3-orders list -n team-a --not-ready\n  c5c3-orders explain keystoneproject/reporting -n team-a"
     "\n\n\b\nShort names of kinds:\n"
     + "\n".join(f"  {short:<12}{kind}" for short, kind in arguments.SHORT_NAMES.items()),
     params=[

@@ -52,7 +52,7 @@ async def rows_about(keystone, word):
 
 async def reported(order):
     """Waits for the order's finding, and returns its condition."""
-    status = await until(order.status, findings.is_reported)
+    status = await until(order.status, findings.has_finding)
     return next(each for each in status["conditions"] if each["reason"] in findings.REASONS)
 
 

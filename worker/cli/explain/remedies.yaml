@@ -269,8 +269,9 @@
             before stays.
           who: platform
           help: >-
-            If the namespace should have the role, run `c5c3-orders plane assign {plane} {place}=ROLE,...` with all of
-            its roles, because that replaces the list. Never allow `admin` or `service`.
+            If `spec.role` is misspelt, the tenant deletes the order and creates it again. To allow a role other than
+            `admin` and `service`, run `c5c3-orders plane assign {plane} {place}=ROLE,...` with all of the namespace's
+            roles, because that replaces the list.
           frozen: true
         GroupNotAllowed:
           meaning: >-
@@ -388,13 +389,15 @@
             `spec.userRef` names a KeystoneUser that does not exist in this namespace.
           who: tenant
           help: >-
-            Create that KeystoneUser. The field is immutable, so delete this order and create it again to correct it.
+            Create that KeystoneUser. If `spec.userRef` is misspelt instead, delete this order and create it again,
+            because the field cannot be edited.
         ProjectNotFound:
           meaning: >-
             `spec.projectRef` names a KeystoneProject that does not exist in this namespace.
           who: tenant
           help: >-
-            Create that KeystoneProject. The field is immutable, so delete this order and create it again to correct it.
+            Create that KeystoneProject. If `spec.projectRef` is misspelt instead, delete this order and create it
+            again, because the field cannot be edited.
         ControlPlaneMismatch: *control-plane-mismatch
         WaitingForUser:
           meaning: The KeystoneUser that this order refers to is not ready yet, or is getting a new password.
@@ -524,10 +527,11 @@
     - conditions: [DatabaseReady, DeliveryReady]
       reasons:
         DynamicCredentialsUnavailable:
-          meaning: The plane issues no database credentials. The message names the field that decides that.
-          who: platform
+          meaning: The plane issues no database credentials. The message says why.
+          who: tenant
           help: >-
-            Have the tenant order from a plane that has a MariaDB of its own, or correct that field of the ControlPlane.
+            Ask your platform team which ControlPlane offers databases. Then delete this order, and create it again with
+            that plane in `spec.controlPlaneRef`.
         WaitingForDBCredentials:
           meaning: OpenBao has not been set up for the plane's MariaDB yet.
           who: platform
