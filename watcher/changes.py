@@ -132,12 +132,12 @@ def delivery(body: Object) -> object:
 
 
 def ready_child(body: Object) -> object:
-    """Returns the facts of a child such as a Database: what its author wrote, and its condition `Ready`."""
+    """Returns the fields of a child such as a Database whose change signals its order, among them `Ready`."""
     return [_uid_and_deletion(_meta(body)), written(body), _ready_facts(body)]
 
 
 def followed(body: Object) -> object:
-    """Returns the facts of a server that a plane names, such as a MariaDB: what its author wrote, and its status."""
+    """Returns the fields of a plane's server, such as a MariaDB, whose change signals the orders that use it."""
     return [_uid_and_deletion(_meta(body)), written(body), body.get("status")]
 
 

@@ -70,7 +70,10 @@ class Reader:
                 self.cache.record(key.kind, raw)
 
     async def list(self, key: Key, *, any_owner: bool = False, contents: bool = False) -> None:
-        """Lists the order's objects, or the one that the key names. Unlike a get, this yields a version to watch."""
+        """Reads the order's objects of the key's kind into the cache, or only one if the key has a name.
+
+        Unlike `get`, it also records a resource version from which a watch can start.
+        """
         labels = None if any_owner or key.name else self._labels
         partial = key.kind == SECRET and not contents
         with self._unless_unserved(key.kind):

@@ -13,7 +13,11 @@ from workflows.reconcile.verdict import Outcome
 
 @dataclass
 class Screen:
-    """Hides the inspection's probes, and notes whether the step has read a probe or a finding."""
+    """Keeps the probes of a `resync` out of an ordinary step's view, because the step would delete them.
+
+    An *inspection* is the check of an order's resources in Keystone that `resync` requests, and a *finding* is a
+    difference that it has recorded on a child. If the step comes across either, the inspection must run afterwards.
+    """
 
     inspection: Inspection | None
     marks: Marks

@@ -112,7 +112,7 @@ def is_in_doubt(child: Child) -> bool:
 
 
 def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Progress:
-    """Adds to `progress` the deletion of the imports that this module has created, once no access is pending."""
+    """Adds writes to `progress` that delete this module's probes. It adds none while the lockout waits for K-ORC."""
     if progress.linger:
         return progress
     suffixes = (_HELPER + answers.PROBE, _HELPER + answers.ANSWER)

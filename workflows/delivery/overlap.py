@@ -196,10 +196,11 @@ class Overlap:
         if self.defect:  # clients cannot work with it
             return True
         if self.highest_restored > self.live:
-            return True  # it had been replaced already before the restore, so it may have been revoked
-        # The live generation has lost its Secret before clients got it. The previous one stays as long as clients have
-        # no other, so waiting for its end would never deliver one.
-        return self.delivered == self.previous and not self.has_secret(self.live)
+            return True  # a restore has brought back a newer generation, so the live one may have been revoked
+        # A grace period ends only after clients have received the live generation. If its Secret is lost before that,
+        # they never will, and waiting for the end of the grace period would last forever.
+        clients_have_previous = self.delivered == self.previous
+        return clients_have_previous and not self.has_secret(self.live)
 
     def kept(self, wanted: int) -> set[int]:
         """Returns the generations that stay: live, wanted, delivered, and the previous one during its grace period."""

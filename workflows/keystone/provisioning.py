@@ -307,10 +307,10 @@ def _check_search_by_name(probed: Probed, child: Child, wanted: Body, seen: Seen
     if not korc.idle(child):
         return None  # K-ORC is already searching for that name, so waking it adds no risk
     if obstacle := probing.check_name(probed, child, seen):
-        return obstacle
+        return obstacle  # the probe has no answer yet, or a foreign resource has the name
 
     probe = probed.live_probe(seen)
     if not probe.status.id:
         return None  # the name is free
-    # The order's own resource has the name, and K-ORC will make it match the spec.
+    # The resource is not foreign, so it is the order's own. K-ORC will find it and make it match the spec.
     return updates.check_unchanged(probed, child, wanted, seen) or updates.check_import_is_recent(probed, seen)

@@ -45,7 +45,10 @@ def check_before_write(
 
 
 def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
-    """Compares the resource that the probe has found with the child. Returns None if nobody has changed it by hand."""
+    """Compares the resource that the probe has found with the child, and returns None if they agree.
+
+    A changed name or field is returned as an obstacle. A changed `enabled` is accepted, by a write to the child.
+    """
     probe = probed.live_probe(seen)
     if not korc.up_to_date(probe):
         # K-ORC reports an import in two requests: first the id, then the resource. The id alone permits no write.

@@ -163,10 +163,11 @@ def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, se
     project = order.children.own(KORC_PROJECT, "project", seen)
     user = order.children.own(KORC_USER, "user", seen)
 
-    # A claim covers a name in one domain. After a change of the domain, the order therefore still holds the claim for
-    # an existing child, and has no claim for the user or the project in the spec. In any other case, a child in another
-    # domain was edited or comes from CobaltCore, and must not be removed for that.
-    if claimed.holds_present_name and not claimed.kinds_named_in_spec:
+    # A child can be in another domain than the spec's because somebody has edited it, or because CobaltCore made it.
+    # It must not be removed for that. Only the claims prove that the spec has changed, because each covers a name in
+    # one domain: the order still holds one for an existing child, and none yet for the names in its spec.
+    spec_has_moved = claimed.holds_present_name and not claimed.kinds_named_in_spec
+    if spec_has_moved:
         domain = _describe_former_domain(order, account, seen)
         if domain:
             return FormerIdentity(_names(order, _WITH_DOMAIN, seen), ", ".join([domain, *_describe(project, user)]))

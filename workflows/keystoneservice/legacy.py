@@ -35,7 +35,7 @@ def is_metadata_deferred(order: ServiceOrder, seen: Seen) -> bool:
 
 
 def with_deferral_recorded(source: Body, order: ServiceOrder, seen: Seen) -> Body:
-    """Adds the annotation `DEFERRED` to the source Secret's manifest while the metadata is deferred."""
+    """Notes on the source Secret's manifest that the ExternalSecret may still lack the order's labels, if it may."""
     if not is_metadata_deferred(order, seen):
         return source
     return Inherited(annotations={DEFERRED: order.inherited.digest}).onto(source)

@@ -66,13 +66,13 @@ def _check_source(order: ServiceOrder, content: LoginContent, seen: Seen) -> Dec
     """Writes the login into the source Secret. None once it is there."""
     source = order.inherited.onto(delivery.source_secret(order))
     source_with_deferral = legacy.with_deferral_recorded(source, order, seen)
-    return _unless_declared(order, source_with_deferral, seen, content.source)
+    return _write_if_different(order, source_with_deferral, seen, content.source)
 
 
 def _check_push(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
     """Writes the PushSecret, and waits for its push. None once OpenBao has the login."""
     push = delivery.push_secret(order, content.digest)
-    if (decision := _unless_declared(order, push, seen)) is not None:
+    if (decision := _write_if_different(order, push, seen)) is not None:
         return decision
     pushed = seen.of(push)
     assert pushed is not None
@@ -137,7 +137,7 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Deci
     needs_no_fetch = not stale_keys and external is not None and not outdated(external.metadata, fetch)
     if not (needs_no_fetch and legacy.is_metadata_deferred(order, seen)):
         fetch = order.inherited.onto(fetch)
-    if (decision := _unless_declared(order, fetch, seen)) is not None:
+    if (decision := _write_if_different(order, fetch, seen)) is not None:
         return decision
     if not stale_keys:
         return None
@@ -205,7 +205,7 @@ def _delivered(order: ServiceOrder, content: LoginContent, now: datetime) -> Dec
     return Decision(verdict=verdict)
 
 
-def _unless_declared(
+def _write_if_different(
     order: ServiceOrder, wanted: Body, seen: Seen, data: dict[str, str] | None = None
 ) -> Decision | None:
     """Writes the source Secret, the PushSecret or the ExternalSecret unless it matches its manifest `wanted`.
@@ -226,7 +226,8 @@ def _unless_declared(
         return _apply(wanted)
     if _is_up_to_date(order, live, wanted):
         return None
-    if data is None and _needs_only_owner_references(order, live, wanted):
+    is_transfer = data is None  # the PushSecret or the ExternalSecret
+    if is_transfer and _needs_only_owner_references(order, live, wanted):
         # This write leaves our labels out, because a new label would make External Secrets push or fetch.
         return _apply(_without_own_labels(wanted))
     return _apply(wanted)
@@ -237,8 +238,8 @@ def _is_up_to_date(order: ServiceOrder, live: Child, wanted: Body) -> bool:
     if outdated(live.metadata, wanted):  # it still has a label or annotation that was removed from the order
         return False
     if order.marks.controls(live.metadata):
-        # CobaltCore marks its objects by an owner reference, without labels. Those may stay missing until the next
-        # write, because adding them after a takeover would make External Secrets push and fetch for every order.
+        # The owner reference proves that the object is the order's, so it needs no labels. CobaltCore sets none, and
+        # adding them after a takeover would make External Secrets push and fetch for every order.
         return as_declared(live, _without_own_labels(wanted))
     return as_declared(live, wanted)
 

@@ -191,7 +191,9 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is made again once it is revoked.")
 
     if not generations.has_secret(number):
-        if seen.of(secret):  # it has lost its value. A new Secret has another uid, which the description records
+        if seen.of(secret):
+            # The Secret exists but is empty. It is replaced and not refilled, because the credential's description in
+            # Keystone has the Secret's uid, and so tells which value belongs to it.
             return _about_to_be_made(number, write(Act.DELETE, secret))
         warning = condition.leftovers_remark(generations, generations.leftovers)
         return _about_to_be_made(number, write(Act.CREATE, secret, log=warning))
@@ -262,7 +264,7 @@ def _decide_removal(generations: Generations, wanted: int) -> Removing:
         number = generation_in(suffix)
         if not number:  # a child that has nothing to do with application credentials
             return True
-        if suffix.endswith("-probe"):  # `decide_removal` itself keeps the probes of a running revocation
+        if suffix.endswith("-probe"):  # it may go; `decide_removal` delays that while a revocation needs it
             return False
         if suffix.startswith(VALUE) and number in generations.credentials:  # a Secret goes after its credential
             return True

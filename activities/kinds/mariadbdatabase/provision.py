@@ -159,7 +159,7 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
 
 
 async def _read_beside_plane(ctx: DatabaseContext, projection: Projection) -> _Inputs:
-    """Reads the objects in the plane's namespace, and follows the Secrets that have yet to be written."""
+    """Reads the objects in the plane's namespace, and watches for the Secrets that do not exist yet."""
     order = ctx.order
     namespace = ctx.plane.namespace
     name = manifests.credentials_name(order.ref)

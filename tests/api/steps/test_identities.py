@@ -78,7 +78,7 @@ async def test_account_and_catalog_readded_under_other_names_replace_the_old_res
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 1
 
 
-async def test_existing_user_under_the_new_name_is_a_collision_and_left_alone(registered: Registered) -> None:
+async def test_account_declared_again_under_the_name_of_a_foreign_user_is_a_collision(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready(catalog=None)
     keystone = registered.keystone

@@ -93,7 +93,7 @@ async def test_concurrent_requests_and_watches_share_one_login_renewal_per_expir
 
 
 @clock.virtual
-async def test_a_renewal_that_did_not_help_is_not_repeated_at_once(server: Server) -> None:
+async def test_a_cluster_login_that_is_still_refused_after_renewal_is_not_renewed_again_at_once(server: Server) -> None:
     cluster = server.client()
     first = cluster.connection.transport
     server.valid = "second"
