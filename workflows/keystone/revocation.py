@@ -378,9 +378,13 @@ def release_login(child: Child, now: datetime) -> tuple[Write, ...]:
 
 
 def _login_is_unusable(child: Child) -> bool:
-    """True if Keystone has refused the child's login, or K-ORC cannot use the Secret with the user's login."""
+    """True if Keystone has refused the child's login, or K-ORC cannot use the Secret with the user's login.
+
+    A 401 for a token does not count. Keystone revokes all tokens from the second in which a password was changed, even
+    those for the new password, and K-ORC's next attempt succeeds.
+    """
     message = korc.latest_message(child)
-    return korc.http_status(message) in (401, 403) or f"-{LOGIN}" in message
+    return korc.login_refused(child) or korc.http_status(message) == 403 or f"-{LOGIN}" in message
 
 
 def login_needs(child: Child) -> bool:

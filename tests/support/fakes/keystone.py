@@ -52,6 +52,16 @@ class Refused(Exception):
         self.status = status
 
 
+class TokenRefused(Refused):
+    """A 401 after a successful login: the token is revoked, or is from a node with other Fernet keys."""
+
+    def __init__(self) -> None:
+        request = "[GET https://keystone.example.org/v3/roles/0]"
+        words = f"Expected HTTP response code [200] when accessing {request}, but got 401 instead"
+        Exception.__init__(self, f"Successfully re-authenticated, but got error executing request: {words}")
+        self.status = 401
+
+
 @dataclass
 class Resource:
     """maker   the K-ORC object that it was made for, or the person who made it
@@ -95,6 +105,7 @@ class FakeKeystone:
     credential_limit: int | None = None
     passwords_refused: bool = False
     _failures: Counter[str] = field(default_factory=Counter)
+    _new_passwords: set[str] = field(default_factory=set)
     _made: int = 0
 
     def __post_init__(self) -> None:
@@ -158,6 +169,7 @@ class FakeKeystone:
         if secret:
             row.secret = secret
             row.fields |= self._expiry()
+            self._new_passwords.add(id_)
 
     def delete(self, id_: str, by: str) -> None:
         self._note("deletes", id_, by)
@@ -179,6 +191,12 @@ class FakeKeystone:
             self.wrong_passwords[user] += wrong
             self._failures[user] = self._failures[user] + 1 if wrong else 0
         return self.token_for(auth)
+
+    def validate(self, token: Token) -> None:
+        """A password change revokes the tokens of that whole second. Here, that always hits the next token."""
+        if token.user in self._new_passwords:
+            self._new_passwords.remove(token.user)
+            raise TokenRefused
 
     def token_for(self, auth: Mapping[str, str]) -> Token:
         token = self._by_password(auth) if "password" in auth else self._by_credential(auth)

@@ -327,9 +327,10 @@ class FakeKorc:
         if document not in self._logins:
             auth = next(iter(yaml.safe_load(document)["clouds"].values()))["auth"]
             try:
-                self.keystone.log_in(auth)
+                token = self.keystone.log_in(auth)
             except (Unreachable, Refused) as error:
                 raise Stop("True", "TransientError", f"providerClient authentication err: {error}") from None
+            self.keystone.validate(token)  # K-ORC asks for the expiry of each new token
             self._logins[document] = auth
         return self._logins[document]
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 import yaml
 
 from activities.clients.kube.cluster import Object
-from tests.support.fakes.keystone import FakeKeystone, Refused, Token, Unreachable
+from tests.support.fakes.keystone import FakeKeystone, Token, TokenRefused, Unreachable
 from tests.support.fakes.korc import FakeKorc, Stop
 
 REGIONS = ("RegionOne", "West")
@@ -16,16 +16,6 @@ INTERFACES = ("public", "internal")
 """Where the catalog has an identity endpoint."""
 AUTHORITY = "the CA"
 """A bundle has to contain this text."""
-
-
-class TokenRefused(Refused):
-    """A 401 from a Keystone node that has other Fernet keys than the node that has issued the token."""
-
-    def __init__(self) -> None:
-        request = "[GET https://keystone.example.org/v3/roles/0]"
-        words = f"Expected HTTP response code [200] when accessing {request}, but got 401 instead"
-        Exception.__init__(self, f"Successfully re-authenticated, but got error executing request: {words}")
-        self.status = 401
 
 
 class RoutingKorc(FakeKorc):
