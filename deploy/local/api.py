@@ -65,9 +65,7 @@ class Api:
         if body is not None:
             data, headers["Content-Type"] = json.dumps(body).encode(), content
         try:
-            answer = self._pool.request(
-                method, self._prefix + path, data, headers=headers, retries=False, timeout=self._seconds
-            )
+            answer = self._send(method, self._prefix + path, data, headers)
         except urllib3.exceptions.HTTPError as error:
             raise ApiError(0, f"{self.server} does not answer: {error}") from None
         try:
@@ -77,6 +75,18 @@ class Api:
         if not 200 <= answer.status < 300:
             raise ApiError(answer.status, f"{method} {path.partition('?')[0]}: {found.get('message') or answer.reason}")
         return found
+
+    def _send(self, method: str, path: str, data: bytes | None, headers: dict[str, str]) -> urllib3.BaseHTTPResponse:
+        """Sends a request, and repeats it once if the server has closed the pooled connection at that moment."""
+        send = functools.partial(
+            self._pool.request, method, path, data, headers=headers, retries=False, timeout=self._seconds
+        )
+        try:
+            return send()
+        except urllib3.exceptions.ProtocolError:
+            if method == "POST":  # the server may have created the object
+                raise
+            return send()
 
     def apply(self, one: Object, manager: str) -> Object:
         """Forced server-side apply. Unknown fields are rejected."""
