@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import secrets
 import sys
 import time
@@ -23,6 +24,8 @@ from tests.support import audit
 WARM_UP = 2
 PHASES = ("Ready", "deleted")
 WAYS = ("by hand", "ordered")
+PAUSE_SECONDS = 1.0
+"""The pause before a deletion. Temporal delays a teardown by a second if the order's workflow is younger than this."""
 
 
 @dataclass(frozen=True)
@@ -67,6 +70,7 @@ class Bench:
 
         try:
             ready = await self._phase(create())
+            await asyncio.sleep(PAUSE_SECONDS)
         finally:
             deleted = await self._phase(self.desk.clear(batch))
         return {"Ready": ready, "deleted": deleted}
