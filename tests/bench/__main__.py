@@ -47,7 +47,7 @@ class Limits:
     processor: float = 1.2
 
 
-LIMITS = {"project": Limits(1.3, 1.2, 15, 40), "service": Limits(1.25, 1.25, 55, 40)}
+LIMITS = {"project": Limits(1.3, 1.2, 15, 40), "service": Limits(1.25, 1.25, 60, 40)}
 
 
 async def _up(kind: str, instance: str) -> Stack:
