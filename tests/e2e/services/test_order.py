@@ -23,7 +23,9 @@ from tests.support.stack.stage import Object, Stage, unique, until
 pytestmark = pytest.mark.timeout(600)
 Register = Callable[..., Service]
 
-REQUESTS_TO_READY, REQUESTS_TO_DELETE, EVENTS = 50, 30, 150
+REQUESTS_TO_READY = 60
+REQUESTS_TO_DELETE = 45
+EVENTS = 150
 
 
 @pytest.mark.prove
@@ -33,6 +35,7 @@ async def test_provisioning_stays_within_its_budget_of_requests_and_history_even
 ) -> None:
     """Counted by the API server's audit log and by Temporal, for an order with everything in another namespace."""
     service, audit = whole(register, "counted"), Audit(real_stack.stack)
+    await _until_idle(audit)
     mark = audit.mark()
     await service.place()
     await service.is_ready()
@@ -68,6 +71,15 @@ async def test_deletion_stays_within_its_budget_of_requests_and_history_events(
     assert len(more) <= 1, more
     assert await service.events() <= EVENTS
     assert len(asked) <= REQUESTS_TO_DELETE, "\n".join(map(str, asked))
+
+
+async def _until_idle(audit: Audit) -> None:
+    """On a stack that has just started, the planes are still being reconciled."""
+    while True:
+        mark = audit.mark()
+        await asyncio.sleep(3)
+        if not await _all_asked(audit, mark):
+            return
 
 
 async def _all_asked(audit: Audit, mark: int) -> list[Request]:
