@@ -208,11 +208,13 @@ async def test_orders_keep_working_through_an_upgrade_and_a_downgrade(
     names += [lease["metadata"]["name"] for lease in leases if any(name in str(lease) for name in names)]
     writes = [each for log, mark in logs for each in log.since(mark, OPERATOR) if each.verb in WRITES]
     written = [f"{each.resource}/{each.name}" for each in writes if any(name in each.name + each.uri for name in names)]
+    written = [name for name in written if not name.endswith("-resync-probe")]  # `served` asks for these
     expected = [f"secrets/{orders.service.prefix}password-v1" for orders in (near, far)]  # for the order's uid
+    expected += [f"keystoneservices/status/{orders.service.name}" for orders in (near, far)]  # for the region's hint
     if commit == RELEASES[0]:
         expected += rewritten(near) + rewritten(far)
     assert sorted(written) == sorted(expected)
-    assert [await order.live() for order in ready] == stored
+    assert [lasting(await order.live()) for order in ready] == list(map(lasting, stored))
     authority = {"cacert": keystone.authority_pair(stage.stack).certificate.read_text()}
     assert [await secrets(near), await secrets(far)] == [
         (service | authority, database) for service, database in before
