@@ -214,7 +214,11 @@ async def test_orders_keep_working_through_an_upgrade_and_a_downgrade(
     if commit == RELEASES[0]:
         expected += rewritten(near) + rewritten(far)
     assert sorted(written) == sorted(expected)
-    assert [lasting(await order.live()) for order in ready] == list(map(lasting, stored))
+    for order, former in zip(ready, stored, strict=True):
+        if isinstance(order, Service):  # its message gains the region's hint
+            assert lasting(await order.live()) == lasting(former)
+        else:
+            assert await order.live() == former
     authority = {"cacert": keystone.authority_pair(stage.stack).certificate.read_text()}
     assert [await secrets(near), await secrets(far)] == [
         (service | authority, database) for service, database in before
