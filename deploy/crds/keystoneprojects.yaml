@@ -31,8 +31,9 @@ spec:
         openAPIV3Schema:
           description: >-
             Orders one Keystone project, in the admin domain of a ControlPlane that assigns this namespace to its
-            owner (spec.namespaceAssignments). No Secret is delivered: give an ordered user a role on the project with
-            a KeystoneRoleAssignment. Deleting the order deletes the project, once no KeystoneRoleAssignment and no
+            owner (spec.namespaceAssignments), or uses a project that exists. No Secret is delivered: give an ordered
+            user a role on the project with a KeystoneRoleAssignment. Deleting the order deletes the project, unless it
+            is retained or existing. The deletion waits until no KeystoneRoleAssignment and no
             KeystoneApplicationCredential of this namespace names the order any more.
           type: object
           required: [spec]
@@ -85,6 +86,39 @@ spec:
                   minLength: 1
                   maxLength: 255
                   pattern: ^[^,]+$
+                description:
+                  description: >-
+                    The project's description in Keystone. Without this field, the project keeps the description that
+                    it has. Not allowed with existing.
+                  type: string
+                  minLength: 1
+                  maxLength: 255
+                # No default: it would turn into Delete when an older definition or a manifest has dropped the field.
+                deletionPolicy:
+                  description: >-
+                    What happens to the project when the order is deleted. Retain leaves it in Keystone, and Delete
+                    deletes it. Without this field it is deleted, unless it was retained before: only Delete takes
+                    Retain back. An existing project always stays.
+                  type: string
+                  enum: [Retain, Delete]
+                existing:
+                  description: >-
+                    Uses a project that is in Keystone already, and never creates, changes or deletes it. The plane
+                    must list the project in allowedProjects of this namespace's entry.
+                  type: boolean
+                domainName:
+                  description: The domain of an existing project. Defaults to the plane's admin domain. Only allowed with existing.
+                  type: string
+                  minLength: 1
+                  maxLength: 64
+                  pattern: ^\S(.*\S)?$
+              x-kubernetes-validations:
+                - rule: "!has(self.domainName) || (has(self.existing) && self.existing)"
+                  message: "domainName needs existing: true; a new project is made in the plane's admin domain"
+                  fieldPath: .domainName
+                - rule: "!has(self.description) || !has(self.existing) || !self.existing"
+                  message: "description is not allowed with existing: true, because an existing project is never changed"
+                  fieldPath: .description
             status:
               description: The observed state. Written by the operator alone.
               type: object

@@ -182,6 +182,17 @@ class Group(Model):
         return Group(name=self.name, domain_name=self.domain_name or domain_name)
 
 
+class AllowedProject(Model):
+    """An existing project in Keystone. Orders name it by name and domain, and get the project with this id."""
+
+    name: str = ""
+    domain_name: str = ""
+    id: str = ""
+
+    def __str__(self) -> str:
+        return f"project {self.name!r} of domain {self.domain_name!r}"
+
+
 class NamespaceAssignment(Model):
     """The plane's consent to serve the orders of one namespace on one cluster."""
 
@@ -189,6 +200,7 @@ class NamespaceAssignment(Model):
     target_cluster_ref: ClusterRef = ClusterRef()
     allowed_roles: tuple[str, ...] = ()
     allowed_groups: tuple[Group, ...] = ()
+    allowed_projects: tuple[AllowedProject, ...] = ()
     allow_catalog_entries: bool = False
 
     @property

@@ -7,15 +7,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
+from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.children.manifests import Manifests
-from workflows.keystone import probing, provisioning
+from workflows.keystone import probing, projects, provisioning
 from workflows.keystone.child import blocked, reasons_by_phase
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
@@ -29,7 +28,7 @@ def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decis
     """Returns the order's condition, status and next writes. `name` is the project's name in Keystone."""
     children = Manifests(manifests.marks(order), plane)
     live = children.own(KORC_PROJECT, "project", seen)
-    if _is_reserved(plane, name):
+    if projects.is_reserved(plane, name):
         return Decision(verdict=_reserved_verdict(plane, name, is_own=live is not None))
     state = provisioning.decide_probed(order, _project(children, name), seen)
     if not state.ready or live is None:
@@ -66,8 +65,3 @@ def _reserved_verdict(plane: ControlPlane, name: str, *, is_own: bool) -> Verdic
         )
     message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
     return not_ready(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS)
-
-
-def _is_reserved(plane: ControlPlane, name: str) -> bool:
-    reserved = (plane.admin_project, *(f"service-{service}" for service in BUILT_IN_SERVICES))
-    return keystone_name_key(name) in map(keystone_name_key, reserved)

@@ -443,6 +443,36 @@ spec:
                               minLength: 1
                               maxLength: 64
                               pattern: ^\S(.*\S)?$
+                      allowedProjects:
+                        description: >-
+                          Existing projects in Keystone that orders of the namespace may use. Every allowed role and
+                          group applies on each of them. CobaltCore's CRD lacks this field.
+                        type: array
+                        x-kubernetes-list-type: atomic
+                        maxItems: 64
+                        items:
+                          description: One project.
+                          type: object
+                          required: [name, domainName, id]
+                          properties:
+                            name:
+                              description: The project's name.
+                              type: string
+                              minLength: 1
+                              maxLength: 64
+                              pattern: ^\S(.*\S)?$
+                            domainName:
+                              description: The name of the project's domain.
+                              type: string
+                              minLength: 1
+                              maxLength: 64
+                              pattern: ^\S(.*\S)?$
+                            id:
+                              description: The project's id, which has to be a UUID. Another project that gets the same name is not allowed.
+                              type: string
+                              maxLength: 36
+                              # K-ORC imports no other id.
+                              pattern: ^[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}$
                       allowCatalogEntries:
                         description: Whether the namespace may order KeystoneCatalogEntries.
                         type: boolean

@@ -96,6 +96,10 @@ create:
   - {case: an assignment of no namespace, set: {spec.namespaceAssignments: [{allowedRoles: [member]}]}, refused: Required value, field: "spec.namespaceAssignments[0].namespace"}
   - {case: an assignment of a namespace that is no label, set: {spec.namespaceAssignments: [{namespace: Team_A}]}, refused: should match, field: "spec.namespaceAssignments[0].namespace"}
   - {case: an assignment on a cluster without a name, set: {spec.namespaceAssignments: [{namespace: a, targetClusterRef: {}}]}, refused: Required value, field: "spec.namespaceAssignments[0].targetClusterRef.name"}
+  - {case: an allowed project, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, domainName: corp, id: 0123456789abcdef0123456789abcdef}]}]}, admitted: true}
+  - {case: an allowed project without an id, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, domainName: corp}]}]}, refused: Required value, field: "spec.namespaceAssignments[0].allowedProjects[0].id"}
+  - {case: an allowed project without a domain, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, id: 0123456789abcdef0123456789abcdef}]}]}, refused: Required value, field: "spec.namespaceAssignments[0].allowedProjects[0].domainName"}
+  - {case: an allowed project whose id is a name, set: {spec.namespaceAssignments: [{namespace: a, allowedProjects: [{name: books, domainName: corp, id: books}]}]}, refused: should match, field: "spec.namespaceAssignments[0].allowedProjects[0].id"}
   - {case: one namespace on three clusters, set: {spec.namespaceAssignments: [{namespace: a}, {namespace: a, targetClusterRef: {name: edge-1}}, {namespace: a, targetClusterRef: {name: edge-2}}]}, admitted: true}
   - {case: one namespace twice, set: {spec.namespaceAssignments: [{namespace: a}, {namespace: b}, {namespace: a}]}, admitted: true}
   - {case: an allowed role twice, set: {spec.namespaceAssignments: [{namespace: a, allowedRoles: [r, r]}]}, refused: Duplicate value, field: "spec.namespaceAssignments[0].allowedRoles[1]"}

@@ -9,7 +9,18 @@ base: &base
     controlPlaneRef: {name: cp-invalid-cr-absent, namespace: openstack}
 
 create:
-  - {case: the base, admitted: true, reads: {spec.projectName: null}}
+  - {case: the base, admitted: true, reads: {spec.projectName: null, spec.deletionPolicy: null, spec.existing: null}}
+  # What stays, and what exists
+  - {case: a retained project with a description, set: {spec.deletionPolicy: Retain, spec.description: The web shop}, admitted: true}
+  - {case: a deletion policy that is none, set: {spec.deletionPolicy: Orphan}, refused: Unsupported value, field: spec.deletionPolicy}
+  - {case: an empty description, set: {spec.description: ""}, refused: at least 1 chars long, field: spec.description}
+  - {case: a description of 256 characters, set: {spec.description: !times [256, a]}, refused: Too long, field: spec.description}
+  - {case: an existing project in another domain, set: {spec.existing: true, spec.domainName: corp}, admitted: true}
+  - {case: a domain for a new project, set: {spec.domainName: corp}, refused: "domainName needs existing: true", field: spec.domainName}
+  - {case: a domain with existing false, set: {spec.existing: false, spec.domainName: corp}, refused: "domainName needs existing: true", field: spec.domainName}
+  - {case: a domain that ends in a blank, set: {spec.existing: true, spec.domainName: "corp "}, refused: should match, field: spec.domainName}
+  - {case: a description for an existing project, set: {spec.existing: true, spec.description: Books}, refused: description is not allowed with existing, field: spec.description}
+  - {case: a description with existing false, set: {spec.existing: false, spec.description: Books}, admitted: true}
   # projectName
   - {case: a comma in the project name, set: {spec.projectName: "a,b"}, refused: should match, field: spec.projectName}
   - {case: an empty project name, set: {spec.projectName: ""}, refused: at least 1 chars long, field: spec.projectName}
@@ -40,6 +51,10 @@ create:
 
 update:
   - {case: nothing changed, admitted: true}
+  - {case: existing and a domain added, set: {spec.existing: true, spec.domainName: corp}, admitted: true}
+  - {case: existing removed, stored: {spec.existing: true}, unset: [spec.existing], admitted: true}
+  - {case: Retain taken back, stored: {spec.deletionPolicy: Retain}, set: {spec.deletionPolicy: Delete}, admitted: true}
+  - {case: another description, stored: {spec.description: first}, set: {spec.description: second}, admitted: true}
   - {case: a label, set: {metadata.labels: {a: b}}, admitted: true}
   - {case: a finalizer, set: {metadata.finalizers: [c5c3.io/keystoneproject-teardown]}, admitted: true}
   - {case: another reference name, set: {spec.controlPlaneRef.name: other}, refused: "controlPlaneRef.name is immutable; delete and re-create the KeystoneProject to move it to another ControlPlane", field: spec.controlPlaneRef}

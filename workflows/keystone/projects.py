@@ -1,0 +1,48 @@
+"""Answers questions about a KeystoneProject's child and about the plane's consent, for every kind that uses a project.
+
+The child `project` either manages a project that the order has made, or imports an existing project by the id in the
+plane's `allowedProjects`. K-ORC does not let an object change between the two. The answers are read from the child and
+the plane, because the owner of a target cluster can write an order's status.
+"""
+
+from __future__ import annotations
+
+from workflows.api.child import Child
+from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
+from workflows.api.plane_spec import AllowedProject
+from workflows.keystone import adoption
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.order import OrderRef
+
+
+def is_import(project: Child) -> bool:
+    """True if the child uses an existing project, which is never changed or deleted."""
+    return not adoption.is_managed(project)
+
+
+def imported_id(project: Child) -> str:
+    """Returns the id that the child imports. It is empty for a managed child and for a search by name."""
+    return str((project.spec.get("import") or {}).get("id") or "")
+
+
+def is_retained(project: Child) -> bool:
+    """True if the child manages a project that stays in Keystone when the child is deleted."""
+    return adoption.is_managed(project) and adoption.is_kept(project)
+
+
+def is_reserved(plane: ControlPlane, name: str) -> bool:
+    """True for the name of the plane's admin project, or of a project of its services. No order may use these."""
+    reserved = (plane.admin_project, *(f"service-{service}" for service in BUILT_IN_SERVICES))
+    return keystone_name_key(name) in map(keystone_name_key, reserved)
+
+
+def allowed(plane: ControlPlane, order: OrderRef) -> list[AllowedProject]:
+    """Returns the existing projects that the order's namespace may use. An incomplete or reserved entry is ignored."""
+    entry = plane.assignment(order.namespace, order.cluster)
+    listed = entry.allowed_projects if entry else ()
+    return [each for each in listed if each.name and each.domain_name and each.id and not is_reserved(plane, each.name)]
+
+
+def allows(plane: ControlPlane, order: OrderRef, project_id: str) -> bool:
+    """True if the order's namespace may use the existing project with this id."""
+    return any(project.id == project_id for project in allowed(plane, order))
