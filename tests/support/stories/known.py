@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
@@ -12,6 +13,7 @@ from tests.support.fakes.rules import MAIN, V2_6, V3_PRE, VERSIONS
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
 from tests.support.stories.groups import Groups
+from tests.support.stories.left_out import LeftOut
 from tests.support.stories.planes import EditedPlane
 from tests.support.stories.projects import Projects
 from tests.support.stories.services import Services
@@ -122,6 +124,27 @@ def stories(kind: type[Story], count: int, *, derandomize: bool, real: World | N
         clock.run(kind(korc, real).play(lines))
 
     tell()
+
+
+class Limit(Exception):
+    """A story has failed in the way that a known limit predicts."""
+
+
+def play_limit(limit: LeftOut, kind: type[Story], lines: str, *, fails_with: str, korc: str = V2_6) -> None:
+    """Plays a case that the random stories leave out. Raises `Limit` if the failure matches `fails_with`.
+
+    The story is first played with the case left out, and has to pass. That shows that the entry covers the case.
+    """
+    events = [line.strip() for line in lines.splitlines()]
+    clock.run(kind(korc).play(events))
+    story = kind(korc)
+    story.left_out -= {limit}
+    try:
+        clock.run(story.play(events))
+    except AssertionError as error:
+        if re.search(fails_with, str(error)):
+            raise Limit(str(error)) from None
+        raise
 
 
 async def undisturbed(story: Story) -> None:

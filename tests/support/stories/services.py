@@ -11,6 +11,7 @@ from typing import Any
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.rules import FOLLOWED_BY, MADE_ANEW
 from tests.support.services import CATALOG
+from tests.support.stories import left_out
 from tests.support.stories.story import Story, event, ready
 from tests.support.world import World
 from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE, KORC_USER, SECRET
@@ -86,13 +87,7 @@ class Services(Story):
 
     @event("somebody adds an endpoint to the service")
     async def endpoint_is_added(self) -> None:
-        """Not during a deletion, because an endpoint that follows the last search goes with the service."""
-        searching = any(name.endswith("-search-probe") for _, _, name in self.admin.objects)
-        going = any(
-            kind == "services" and "deletionTimestamp" in live["metadata"]
-            for (kind, _, _), live in self.admin.objects.items()
-        )
-        for id_ in self.keystone.list("Service", _named("Service")) if not (searching or going) else ():
+        for id_ in self.keystone.list("Service", _named("Service")):
             self.keystone.create("Endpoint", {"serviceID": id_, "interface": "public", "url": "https://two"}, SOMEBODY)
             self.shared.add(id_)
 
@@ -108,8 +103,6 @@ class Services(Story):
 
     @event("somebody deletes the K-ORC User of {!r}", *Story.orders)
     async def child_is_deleted(self, name: str, kind: str = "User") -> None:
-        if self.loses_deletions:
-            return
         hand, child = self.registered.hand(self.ref(name), _SUFFIXES[kind])
         if (live := await hand.get(child)) is not None:
             await self.admin.delete(hand.kind, self.plane, child, live["metadata"]["uid"])
@@ -164,8 +157,10 @@ class Services(Story):
                 assert row is None or row.maker == mine, f"{name!r} is Ready with a {kind} that {row.maker} made"
 
     async def nothing_is_left(self) -> None:
-        """A shared service stays. So does a user or service that K-ORC has made again, because it could be foreign."""
-        remade = self.deleted_by_hand - {"Project"} if self.korc.version in FOLLOWED_BY[MADE_ANEW] else set()
+        """A shared service stays, for its foreign endpoints."""
+        remade: set[str] = set()
+        if left_out.REMADE_BY_KORC in self.left_out and self.korc.version in FOLLOWED_BY[MADE_ANEW]:
+            remade = self.deleted_by_hand - {"Project"}
         for id_, row in self.keystone.rows.items():
             if id_ in self.shared or row.kind in remade:
                 row.maker = SOMEBODY

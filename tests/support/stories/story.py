@@ -1,7 +1,7 @@
 """Stories: arbitrary sequences of events around orders. An event is a method with a describing sentence.
 
 Each story class has its own world with people, outages and the product. It defines the invariants that always hold and
-those that hold at the end, after all outages are over.
+those that hold at the end, after all outages are over. `left_out` lists the cases that are known to break them.
 """
 
 from __future__ import annotations
@@ -21,10 +21,11 @@ from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.fakes.keystone import INSTALLATION, SOMEBODY
 from tests.support.kinds import KINDS
 from tests.support.services import Registered
+from tests.support.stories import left_out
 from tests.support.stories.real import RealServer
 from tests.support.world import REGISTRATIONS, World
 from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import CONTROL_PLANE, KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
+from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -78,6 +79,7 @@ class Story:
         self.keystone, self.korc = self.world.keystone, self.world.korc
         self.korc.version = korc
         self.korc.paced = True
+        self.left_out = left_out.ALL
         self._seen: dict[OrderRef, int] = {}
         self._saved: list[tuple[Kind, Object]] = []
 
@@ -99,10 +101,13 @@ class Story:
         try:
             await self.begins()
             for line in filter(None, lines):
-                told.append(line)
                 sentence, pause, length = line.partition("; ")
                 method, words = does[sentence]
-                await method(self, *words)
+                if any(limit.skips(self, sentence) for limit in self.left_out):
+                    told.append(f"{line} (the event is left out)")
+                else:
+                    told.append(line)
+                    await method(self, *words)
                 await self.turns(*_PAUSES[pause + length])
             told.append("all that was broken works again, and time passes")
             await self.heals()
@@ -197,28 +202,21 @@ class Story:
 
     # -- events in their surroundings -----------------------------------------------------------------------------
 
+    @event("nothing happens", weight=0)
+    async def nothing_happens(self) -> None:
+        """Lets a written story pause for more turns."""
+
     @event("Keystone stops answering")
     async def keystone_stops(self) -> None:
         self.keystone.up = False
 
     @event("a gateway answers {} in Keystone's place", "404", "503")
     async def gateway_answers(self, status: str) -> None:
-        if status == "404" and await self._is_deleting_unsearched():
-            return
         self.keystone.up = False
         self.keystone.gateway = int(status)
 
-    async def _is_deleting_unsearched(self) -> bool:
-        """A 404 that begins after the proof leaves these resources in Keystone (docs/design/ownership.md)."""
-        for kind in (KORC_USER, KORC_PROJECT, KORC_SERVICE, KORC_ENDPOINT):
-            for live in (await self.admin.list(kind, self.plane))["items"]:
-                if "deletionTimestamp" in live["metadata"] and "resource" in live["spec"]:
-                    return True
-        return False
-
     @property
     def loses_deletions(self) -> bool:
-        """K-ORC takes a gateway's 404 for a finished deletion. No proof precedes a deletion by somebody else."""
         return self.keystone.gateway == 404
 
     @event("Keystone answers again", weight=2)
@@ -244,11 +242,16 @@ class Story:
 
     @event("a backup is made")
     async def backup_is_made(self) -> None:
-        """Omits terminating objects, because children that are restored without their order are never removed."""
+        """Omits terminating objects (Velero, pkg/backup/item_backupper.go)."""
         found = [(kind, live) for kind in self._served for live in (await self.admin.list(kind))["items"]]
-        going = [live for _, live in found if "deletionTimestamp" in live["metadata"]]
-        refs = [ref for ref in self.all_refs() if await self.world.find(ref) in going]
-        self._saved = [(kind, live) for kind, live in found if live not in going and not _belongs_to(live, refs)]
+        self._saved = [(kind, live) for kind, live in found if "deletionTimestamp" not in live["metadata"]]
+
+    def backup_has_orphans(self) -> bool:
+        """True if the backup has children of an order that is neither in the backup nor in the cluster."""
+        saved = [live for _, live in self._saved]
+        known = {(live["kind"], live["metadata"]["name"]) for live in (*saved, *self.admin.objects.values())}
+        gone = [ref for ref in self.all_refs() if (ref.kind, ref.name) not in known]
+        return any(_belongs_to(live, gone) for live in saved)
 
     @event("what is missing is restored from the backup")
     async def backup_is_restored(self) -> None:

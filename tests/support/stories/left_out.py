@@ -1,0 +1,72 @@
+"""Everything that the random stories leave out, because it is a known limit of the product.
+
+Each entry names a test in tests/unit/stories that plays the case and is expected to fail. Each such test has a row in
+docs/limits.md. An event or an invariant has no other exception: to avoid a fault, fix it or add it here.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(frozen=True)
+class LeftOut:
+    """One limit.
+
+    test   the name of the test that plays it
+    event  a pattern for the beginning of the events that are skipped. Without it, an invariant makes an exception
+           while this entry is in the story's `left_out`
+    when   whether they are skipped in the story's present state
+    """
+
+    test: str
+    event: str = ""
+    when: Callable[[Any], bool] = lambda story: True
+
+    def skips(self, story: Any, sentence: str) -> bool:
+        return bool(self.event and re.match(self.event, sentence)) and self.when(story)
+
+
+def _deletes_without_search(story: Any) -> bool:
+    """True while K-ORC deletes a resource for which no search follows, as one does for a role or a credential."""
+    return any(
+        live["kind"] in ("User", "Project", "Service", "Endpoint") and "resource" in live["spec"]
+        for live in story.admin.objects.values()
+        if "deletionTimestamp" in live["metadata"] and live["apiVersion"].startswith("openstack.k-orc.cloud/")
+    )
+
+
+def _deletes_a_service(story: Any) -> bool:
+    """True from the search for foreign endpoints until the service is gone."""
+    return any(
+        name.endswith("-search-probe") or (plural == "services" and "deletionTimestamp" in live["metadata"])
+        for (plural, _, name), live in story.admin.objects.items()
+    )
+
+
+LATE_404 = LeftOut(
+    "test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletion",
+    event="a gateway answers 404 in Keystone's place",
+    when=_deletes_without_search,
+)
+DELETED_DURING_404 = LeftOut(
+    "test_user_ends_although_its_child_is_deleted_by_hand_while_a_gateway_answers_404",
+    event="somebody deletes the K-ORC ",
+    when=lambda story: story.keystone.gateway == 404,
+)
+RESTORED_WITHOUT_ORDER = LeftOut(
+    "test_children_that_are_restored_without_their_order_are_removed",
+    event="what is missing is restored from the backup",
+    when=lambda story: story.backup_has_orphans(),
+)
+LATE_ENDPOINT = LeftOut(
+    "test_foreign_endpoint_that_is_added_after_the_last_search_stays",
+    event="somebody adds an endpoint to the service",
+    when=_deletes_a_service,
+)
+REMADE_BY_KORC = LeftOut("test_user_that_korc_3_has_made_again_ends_with_its_order")
+
+ALL = frozenset(each for each in list(globals().values()) if isinstance(each, LeftOut))
