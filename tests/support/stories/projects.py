@@ -39,8 +39,6 @@ class Projects(Story):
 
     @event("somebody deletes the K-ORC Project of {!r}", *Story.orders)
     async def child_is_deleted(self, name: str) -> None:
-        if self.loses_deletions:
-            return
         child = self.world.project_of(self.ref(name))
         if (live := await self.admin.get(KORC_PROJECT, self.plane, child)) is not None:
             await self.admin.delete(KORC_PROJECT, self.plane, child, live["metadata"]["uid"])
