@@ -203,6 +203,12 @@ _COMMANDS = (
             Option(["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane."),
             Option(["--os-cloud"], metavar="NAME", help="An admin's cloud in clouds.yaml. Default: the plane's login."),
             Option(["--resync", "with_resync"], is_flag=True, help="Have the orders report their findings."),
+            Option(
+                ["--accept-role", "accepted_roles"],
+                multiple=True,
+                metavar="NAME",
+                help="A role that may be granted without an order, such as rating. Repeatable.",
+            ),
             output(),
         ],
     ),
