@@ -40,10 +40,12 @@ from watcher.queue.probes import Probes
 from watcher.queue.recovery import Recovery
 from watcher.queue.signals import Signaller
 from watcher.queue.start import Start
+from watcher.queue.stuck import StuckRuns
 from watcher.queue.workqueue import Rates, WorkQueue
 from workflows.api import lockout
 from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET
 from workflows.declaration.kind import Registry
+from workflows.lockout import contract
 from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
@@ -78,6 +80,7 @@ class Engine:
         self._start = Start(self.index, self.queue, self._checkpoint)
         self._recovery = Recovery(signaller, self.index, self.queue)
         self._lockouts = LockoutListener(signaller, self.index, self.queue)
+        self._stuck = StuckRuns(signaller, self.index, self._signal_again)
         self._clusters_namespace = clusters_namespace
         self._pace = pace or Pace()
 
@@ -90,6 +93,7 @@ class Engine:
         async with asyncio.TaskGroup() as group:
             group.create_task(self.queue.run())
             group.create_task(self._recovery.run())
+            group.create_task(self._stuck.run())
             group.create_task(Probes(self.index, self._clusters, self.queue.enqueue).run())
             group.create_task(remember_named_secrets(self.index, lambda: self.streams))
             registrations = Registrations(self._engage)
@@ -150,6 +154,12 @@ class Engine:
             oldest_pending=self.queue.oldest,
             leading=True,
         )
+
+    def _signal_again(self, ref: OrderRef) -> None:
+        if ref.kind == contract.WORKFLOW:
+            self._lockouts.run_ended(ref.namespace, ref.name)
+        else:
+            self.queue.enqueue([ref])
 
     def _orphans(self) -> dict[str, int]:
         """Counts orphaned children by kind. A child is not counted until its order's kind has been listed."""

@@ -19,6 +19,7 @@ _meter = metrics.get_meter("c5c3.watcher")
 RECONNECTS = _meter.create_counter("c5c3_watcher_reconnects", description="Watches restarted")
 RELISTS = _meter.create_counter("c5c3_watcher_relists", description="Lists completed, including initial ones")
 SIGNALS = _meter.create_counter("c5c3_watcher_rings", description="Signals to workflows, by outcome")
+RESTARTS = _meter.create_counter("c5c3_watcher_restarts", description="Stuck runs terminated, by kind")
 EVENTS = _meter.create_counter("c5c3_watcher_events", description="Objects received, by kind and outcome")
 SIGNAL_LATENCY = _meter.create_histogram(
     "c5c3_watcher_ring_latency_seconds",

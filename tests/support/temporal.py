@@ -25,15 +25,19 @@ def temporal_program() -> str:
     return str(tools.find(stack.home(), "temporal"))
 
 
-@pytest_asyncio.fixture(scope="session", loop_scope="session")
-async def temporal_env() -> AsyncIterator[WorkflowEnvironment]:
-    """A Temporal dev server with our search attributes, on a port of its own."""
-    async with await WorkflowEnvironment.start_local(
+async def dev_server(*options: str) -> WorkflowEnvironment:
+    """Starts a Temporal dev server with our search attributes, on a port of its own."""
+    return await WorkflowEnvironment.start_local(
         dev_server_existing_path=temporal_program(),
         dev_server_log_level="error",
         dev_server_startup_timeout=timedelta(seconds=60),
         dev_server_extra_args=["--dynamic-config-value", "matching.enableFairness=true", *ONE_PARTITION,
-                               *NO_TASK_DELAY, "--disable-config-file", "--disable-config-env"],
+                               *NO_TASK_DELAY, "--disable-config-file", "--disable-config-env", *options],
         search_attributes=ALL,
-    ) as env:  # fmt: skip
+    )  # fmt: skip
+
+
+@pytest_asyncio.fixture(scope="session", loop_scope="session")
+async def temporal_env() -> AsyncIterator[WorkflowEnvironment]:
+    async with await dev_server() as env:
         yield env

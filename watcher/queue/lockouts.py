@@ -62,6 +62,11 @@ class LockoutListener:
             if lockout.closed and _place(lockout) in places:
                 self._signal_soon(key)
 
+    def run_ended(self, namespace: str, name: str) -> None:
+        """Starts another run for this Lease, if it still exists."""
+        if (namespace, name) in self._known:
+            self._signal_soon((namespace, name))
+
     async def run(self) -> None:
         while True:
             self._changed.clear()

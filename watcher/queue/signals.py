@@ -7,20 +7,21 @@ argument because they read their state from the cluster.
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime, timedelta
 from typing import Protocol
 
 from opentelemetry import trace
-from temporalio.api.enums.v1 import TaskQueueType
+from temporalio.api.enums.v1 import PendingWorkflowTaskState, TaskQueueType
 from temporalio.api.errordetails.v1 import NamespaceNotFoundFailure
 from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest
-from temporalio.client import Client, WorkflowExecution
+from temporalio.client import Client, WorkflowExecution, WorkflowExecutionDescription
 from temporalio.common import Priority, RetryPolicy, SearchAttributePair, TypedSearchAttributes, WorkflowIDReusePolicy
 from temporalio.service import RPCError, RPCStatusCode
 
 from watcher.index.orders import Plane
+from worker.runtime import problems
 from workflows.api.controlplane import PAUSED
 from workflows.api.lockout import Lockout
 from workflows.lockout import contract
@@ -82,6 +83,15 @@ class Signaller(Protocol):
 
     async def end_stranded_run(self, ref: OrderRef) -> bool:
         """Terminates the order's run if it is open on another task queue than ours. Returns whether it did.
+
+        Raises `NotAccepted`.
+        """
+
+    async def stuck_runs(self) -> list[OrderRef]:
+        """Returns the orders and lockouts whose workflow task keeps failing. Raises `NotAccepted`."""
+
+    async def end_stuck_run(self, ref: OrderRef) -> str:
+        """Terminates the run if its workflow task still fails, and returns the cause. Empty if the run was left alone.
 
         Raises `NotAccepted`.
         """
@@ -191,19 +201,33 @@ class TemporalSignaller:
         return [ref async for ref, _ in self._runs(search.stranded_query(self._task_queue))]
 
     async def end_stranded_run(self, ref: OrderRef) -> bool:
+        def reason(run: WorkflowExecutionDescription) -> str:
+            if run.task_queue == self._task_queue:
+                return ""
+            return f"moving from the task queue {run.task_queue} to {self._task_queue}"
+
+        return bool(await self._terminate(ref, reason))
+
+    async def stuck_runs(self) -> list[OrderRef]:
+        return [ref async for ref, _ in self._runs(problems.stuck_query(self._task_queue))]
+
+    async def end_stuck_run(self, ref: OrderRef) -> str:
+        return await self._terminate(ref, _why_stuck)
+
+    async def _terminate(self, ref: OrderRef, reason_for: Callable[[WorkflowExecutionDescription], str]) -> str:
+        """Terminates the open run if `reason_for` returns a reason, and returns that reason."""
         try:
-            # The list may be outdated, so the latest run is checked, and only that run is terminated.
+            # A list may be outdated, so the latest run is checked, and only that run is terminated.
             run = await self._client.get_workflow_handle(ref.workflow_id).describe(rpc_timeout=RPC_TIMEOUT)
-            if run.close_time or run.task_queue == self._task_queue:
-                return False
-            reason = f"moving from the task queue {run.task_queue} to {self._task_queue}"
-            handle = self._client.get_workflow_handle(run.id, run_id=run.run_id)
-            await handle.terminate(reason=reason, rpc_timeout=RPC_TIMEOUT)
+            reason = "" if run.close_time else reason_for(run)
+            if reason:
+                handle = self._client.get_workflow_handle(run.id, run_id=run.run_id)
+                await handle.terminate(reason=reason, rpc_timeout=RPC_TIMEOUT)
         except RPCError as error:
             if error.status == RPCStatusCode.NOT_FOUND:
-                return False  # it has just ended. If it has continued as new, the next search finds it
+                return ""  # it has just ended. If it has continued as new, the next search finds it
             raise _not_accepted(error) from None
-        return True
+        return reason
 
     async def queued_tasks(self) -> int:
         queued = 0
@@ -231,6 +255,15 @@ class TemporalSignaller:
                     continue  # not our workflow, despite its search attributes
         except RPCError as error:
             raise _not_accepted(error) from None
+
+
+def _why_stuck(run: WorkflowExecutionDescription) -> str:
+    cause = problems.reported(run)
+    # A task that no worker has taken may succeed with the next worker, and a new run would wait just as long.
+    state = run.raw_description.pending_workflow_task.state
+    if not cause or state != PendingWorkflowTaskState.PENDING_WORKFLOW_TASK_STATE_STARTED:
+        return ""
+    return f"its workflow task keeps failing ({cause})"
 
 
 def _lacks_namespace(error: RPCError) -> bool:

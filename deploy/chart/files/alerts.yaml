@@ -182,6 +182,10 @@ groups:
               workflow_type=~"Keystone.*|MariaDB.*|RabbitMQ.*|CredentialRotation|ControlPlane|Lockout"
             }[15m])
           ) > 2
+          or
+          sum by (workflow_type) (
+            label_replace(increase(c5c3_watcher_restarts_total[15m]), "workflow_type", "$1", "kind", "(.*)")
+          ) > 0
         for: 1m
         labels: {severity: warning}
         annotations:

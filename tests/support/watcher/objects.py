@@ -126,6 +126,7 @@ class Recorder:
         self.open: list[OrderRef] = []
         self.queued = 0
         self.stopped: list[OrderRef] = []
+        self.stuck: list[OrderRef] = []
         self.at_once = 0
         self.most_at_once = 0
 
@@ -165,6 +166,12 @@ class Recorder:
 
     async def end_stranded_run(self, ref: OrderRef) -> bool:
         return False
+
+    async def stuck_runs(self) -> list[OrderRef]:
+        return list(self.stuck)
+
+    async def end_stuck_run(self, ref: OrderRef) -> str:
+        return "its workflow task keeps failing"
 
     async def queued_tasks(self) -> int:
         return self.queued

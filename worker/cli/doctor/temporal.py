@@ -11,16 +11,18 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
 from temporalio.api.taskqueue.v1 import PollerInfo
-from temporalio.client import Client, WorkflowQueryFailedError
+from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest, GetSystemInfoRequest
+from temporalio.client import Client, WorkflowExecutionDescription, WorkflowExecutionStatus, WorkflowQueryFailedError
 from temporalio.service import RPCError, RPCStatusCode
 
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.explain import runs
 from worker.cli.orders import TARGETS, Listed, Order, age
 from worker.cli.reach import CommandLineSettings
 from worker.encryption import CannotOpen
-from worker.runtime import temporal
+from worker.runtime import problems, temporal
 from worker.runtime.temporal import TemporalUnusable
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.lockout import contract
@@ -32,6 +34,9 @@ _YOUNG = timedelta(seconds=20)
 """A younger order may have no run yet, or its run may not be in visibility yet."""
 _OPEN = f'ExecutionStatus = "Running" AND WorkflowType != "{contract.WORKFLOW}" AND TaskQueue = "{{}}"'
 """Selects the open runs of orders and planes. A lockout's run has no order, and answers no query."""
+_NAMED_RUNS = 5
+_LATELY = timedelta(minutes=2)
+"""The orders were listed less than this time before their runs."""
 _ANSWER = timedelta(seconds=5)
 _START = "start `c5c3-orders worker` with C5C3_TEMPORAL_ADDRESS, namespace and task queue as here"
 
@@ -47,6 +52,7 @@ async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
         text, _, remedy = str(error).partition(": ")
         results.append(fail(AREA, text, remedy))
     results.append(await _workers(client, settings.task_queue))
+    results += await stuck(client, settings.task_queue)
     return results + await stranded(client, settings.task_queue)
 
 
@@ -77,13 +83,43 @@ async def stranded(client: Client, task_queue: str) -> list[Check]:
     return []
 
 
+async def stuck(client: Client, task_queue: str) -> list[Check]:
+    """Reports the runs whose workflow task keeps failing, or that this Temporal cannot list them."""
+    if not await _reports_problems(client):
+        text = "this Temporal does not reliably mark stuck runs, so the watcher may not restart them after an upgrade"
+        remedy = (
+            f"use server {problems.RELIABLE_SINCE} or newer, and do not set"
+            " system.numConsecutiveWorkflowTaskProblemsToTriggerSearchAttribute to 0"
+        )
+        return [warn(AREA, text, remedy)]
+    query = problems.stuck_query(task_queue)
+    named = [run.id async for run in client.list_workflows(query, limit=_NAMED_RUNS)]
+    if not named:
+        return []
+    count = max(len(named), (await client.count_workflows(query)).count)
+    text = f"stuck runs, whose workflow task keeps failing: {count}, such as {', '.join(named)}"
+    return [fail(AREA, text, runs.UNSTICK)]
+
+
+async def _reports_problems(client: Client) -> bool:
+    service = client.workflow_service
+    system = await service.get_system_info(GetSystemInfoRequest())
+    if versions.is_older(system.server_version, problems.RELIABLE_SINCE):
+        return False
+    namespace = await service.describe_namespace(DescribeNamespaceRequest(namespace=client.namespace))
+    return namespace.namespace_info.capabilities.reported_problems_search_attribute
+
+
 async def _workers(client: Client, task_queue: str) -> Check:
     """Checks that a worker answers a query of one open run, and names the workers that have polled since."""
     polling = await runs.pollers(client, task_queue)
     if not polling:
         return fail(AREA, f"no worker polls the task queue {task_queue}", _START)
     last = f"the last to poll {task_queue} was {_named(polling[0])}, {age(_polled(polling[0]))} ago"
-    async for run in client.list_workflows(_OPEN.format(task_queue), page_size=1, limit=1):
+    async for run in client.list_workflows(_OPEN.format(task_queue), page_size=_NAMED_RUNS, limit=_NAMED_RUNS):
+        described = await _described(client, run.id)
+        if described is None or problems.is_failing(described):
+            continue  # a stuck run answers no query, however healthy the workers are
         # A query goes to the queue of the worker that has the run in memory, which the history names.
         events = (await client.get_workflow_handle(run.id).fetch_history()).events
         queues = [event.workflow_task_scheduled_event_attributes.task_queue for event in events]
@@ -136,10 +172,18 @@ async def _orders_without_run(client: Client, served: Sequence[Order], running: 
         ref = order.ref
         if ref.workflow_id in running or order.created is None or order.created >= young_since:
             continue
-        if not await _is_open(client, ref.workflow_id):
+        run = await _described(client, ref.workflow_id)
+        if run is None or not (run.close_time is None or _has_just_completed(run, order.created)):
             where = f" on {ref.cluster}" if ref.cluster else ""
             checks.append(fail(AREA, f"{ref.kind} {ref.key}{where} has no run, so it is not served", remedy))
     return checks
+
+
+def _has_just_completed(run: WorkflowExecutionDescription, ordered: datetime) -> bool:
+    """True if the run has ended by itself since the orders were listed, which it does when its order is gone."""
+    if run.status != WorkflowExecutionStatus.COMPLETED or run.close_time is None:
+        return False
+    return run.close_time > max(ordered, datetime.now(UTC) - _LATELY)
 
 
 async def _runs_without_order(client: Client, listed: Listed, running: set[str]) -> list[Check]:
@@ -160,13 +204,17 @@ async def _runs_without_order(client: Client, listed: Listed, running: set[str])
 
 
 async def _is_open(client: Client, workflow_id: str) -> bool:
+    run = await _described(client, workflow_id)
+    return run is not None and run.close_time is None
+
+
+async def _described(client: Client, workflow_id: str) -> WorkflowExecutionDescription | None:
     try:
-        described = await client.get_workflow_handle(workflow_id).describe()
+        return await client.get_workflow_handle(workflow_id).describe()
     except RPCError as error:
         if error.status == RPCStatusCode.NOT_FOUND:
-            return False
+            return None
         raise
-    return described.close_time is None
 
 
 def _ours(workflow_id: str, unread: set[str]) -> bool:

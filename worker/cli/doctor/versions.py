@@ -133,6 +133,12 @@ def _running(workload: Object) -> Iterator[tuple[SupportedSystem, str]]:
     yield from ((system, version) for system in SYSTEMS if name in system.images)
 
 
+def is_older(version: str, than: str) -> bool:
+    """False also if `version` is not a version."""
+    numbers = _numbers(version)
+    return bool(numbers) and numbers < _numbers(than)
+
+
 def _numbers(version: str) -> tuple[int, ...]:
     """Returns (1, 30, 2) for `v1.30.2-eks-1`, and nothing for `latest` or a commit."""
     match = re.match(r"v?(\d{1,9}(\.\d{1,9}){1,2})", version)

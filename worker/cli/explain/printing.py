@@ -74,6 +74,9 @@ def _print_head(out: Console, explained: Explained, order: Order) -> None:
     show.paragraph(out, f"{origin} {age(order.created)} ago{place}")
     if explained.credential:
         show.paragraph(out, f"credential: {_credential(explained.credential)}")
+    if explained.run and explained.run.stuck:
+        stuck = "Its run is stuck, so its status may be stale, and edits and a deletion have to wait."
+        show.paragraph(out, f"{stuck} {runs.UNSTICK}", "yellow")
     if explained.unserved:
         show.paragraph(out, f"It has no open run, so its status may be stale. {runs.RESTART}", "yellow")
         show.paragraph(out, "If `c5c3-orders run` serves it, TEMPORAL_ADDRESS may name another Temporal.", "yellow")
@@ -156,6 +159,8 @@ def _print_run(out: Console, run: ExplainedRun) -> None:
         show.paragraph(
             out, f"no worker has taken up what is next, for {age(run.untaken)} now: see `c5c3-orders doctor`"
         )
+    elif run.stuck:
+        show.paragraph(out, "stuck, because its workflow task fails")
     elif not run.pending and run.status == "Running":
         show.paragraph(out, "idle until a dependency changes or a date is due")
     queued = {step.name for step in run.pending if step.queued}

@@ -21,6 +21,7 @@ from temporalio.client import Client
 from temporalio.exceptions import ApplicationError
 from temporalio.service import RPCError, RPCStatusCode
 
+from worker.runtime import problems
 from workflows.api.meta import Model
 
 _FIRST_STEPS = ("admit", "examine")
@@ -33,6 +34,11 @@ RESTART = (
     " `c5c3-orders doctor`. To stop an order, use `c5c3-orders pause`."
 )
 """The remedy for an order without an open run."""
+UNSTICK = (
+    "The watcher restarts a stuck run within five minutes. If it does not, use `temporal workflow terminate"
+    " --workflow-id ID`, which loses nothing."
+)
+"""The remedy for a run whose workflow task fails."""
 
 
 class ExplainedStep(Model):
@@ -71,6 +77,7 @@ class ExplainedRun(Model):
 
     passes   its reconciliations and those of earlier runs, newest first
     untaken  since when a workflow task has been waiting for a worker
+    stuck    the last attempt of its workflow task has failed
     """
 
     run_id: str
@@ -81,6 +88,7 @@ class ExplainedRun(Model):
     passes: tuple[Reconciliation, ...] = ()
     pending: tuple[ExplainedStep, ...] = ()
     untaken: datetime | None = None
+    stuck: bool = False
 
     @property
     def order_uids(self) -> set[str]:
@@ -120,6 +128,7 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Explai
         passes=tuple(reconciliations[:passes]),
         pending=tuple([await _pending(client, activity, unfinished) for activity in activities]),
         untaken=_untaken(described.raw_description),
+        stuck=problems.is_failing(described),
     )
 
 
