@@ -87,6 +87,8 @@ temporal:
 standalone:
   # Set it for the one upgrade that replaces an installation with an external Temporal.
   takeOver: false
+  # Temporal's UI on the pod's loopback, for `kubectl port-forward`. It has no login and answers under any host name.
+  ui: true
   resources:
     requests: {cpu: 200m, memory: 768Mi}
     limits: {memory: 2Gi}

@@ -8,6 +8,7 @@ be running although their watcher's Lease has expired.
 from __future__ import annotations
 
 import asyncio
+import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -19,6 +20,8 @@ from worker.runtime.installation import Installation
 from worker.runtime.startup import CannotStart
 from worker.settings import LONGEST_STEP_SECONDS
 from workflows.reconcile import times
+
+_WAKE_SECONDS = 0.25
 
 
 class SoleLeader(Leader):
@@ -62,10 +65,12 @@ class SoleLeader(Leader):
         with suppress(TimeoutError):
             async with asyncio.timeout(self._renewed_at + allowed - time.monotonic()) as limit:
                 while self._holder == self._identity:
-                    await asyncio.sleep(self._renew / 2)
+                    asleep = await _pause(self._renew / 2)
                     began = asyncio.get_running_loop().time()
                     if await self._acquire_or_renew():
                         limit.reschedule(began + allowed)
+                    elif asleep:
+                        limit.reschedule((limit.when() or began) - asleep)
                 return f"{self._where} was taken by {self._holder or 'another installation'}"
         return f"{self._where} could not be renewed for {allowed:g} s"
 
@@ -104,6 +109,24 @@ class SoleLeader(Leader):
         if not Installation.of(lease).is_run and not self._take_over:
             raise CannotStart(beside_external_message(lease))
         return self._is_free()
+
+
+async def _pause(seconds: float) -> float:
+    """Waits, but only until the machine wakes from sleep. Returns how many seconds it has slept."""
+    before = seconds_asleep()
+    end = time.monotonic() + seconds
+    while (left := end - time.monotonic()) > 0:
+        await asyncio.sleep(min(left, _WAKE_SECONDS))
+        if (asleep := seconds_asleep() - before) > 1:
+            return asleep
+    return 0
+
+
+def seconds_asleep() -> float:
+    """Returns how long the machine has slept since its boot. The event loop's clock stands still during that time."""
+    if sys.platform == "darwin":
+        return time.clock_gettime(time.CLOCK_MONOTONIC_RAW) - time.clock_gettime(time.CLOCK_UPTIME_RAW)
+    return time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
 
 
 def beside_external_message(lease: Object) -> str:

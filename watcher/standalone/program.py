@@ -31,7 +31,7 @@ from watcher.health import Health
 from watcher.queue.signals import TemporalSignaller
 from watcher.standalone.checks import OtherInstallations, check_prepared
 from watcher.standalone.lease import SoleLeader
-from watcher.standalone.server import HOST, TemporalServer, choose_port, find_program, shorten_retention
+from watcher.standalone.server import HOST, TemporalServer, choose_port, fallen_silent, find_program, shorten_retention
 from watcher.standalone.settings import HTTP_PORT, RunOptions, RunSettings
 from worker import checks as worker_checks
 from worker import health
@@ -118,6 +118,7 @@ class _Run:
         settings = settings.model_copy(update={"temporal_address": self._server.address})
         self._settings = settings
         client = await temporal.connect(settings, identity=self._identity, runtime=self._telemetry.runtime, wait=False)
+        self._start_part(fallen_silent(client))
         await temporal.check_search_attributes(client)
         namespace_id = await shorten_retention(client)
         leader.installation = dataclasses.replace(
@@ -127,7 +128,10 @@ class _Run:
         signaller = TemporalSignaller(client, settings.task_queue)
         registry = self._registry(planes=bool(settings.serve_planes))
         self._start_part(self._watch(for_watcher, signaller, registry, namespace_id))
-        _log.info("Temporal is at %s, and its UI at %s", self._server.address, self._server.ui)
+        if self._server.ui:
+            _log.info("Temporal is at %s, and its UI at %s", self._server.address, self._server.ui)
+        else:
+            _log.info("Temporal is at %s, and its UI is off", self._server.address)
         return Clusters(for_worker, settings.clusters_namespace)
 
     async def _take_lease(self, cluster: Cluster) -> SoleLeader:
@@ -182,7 +186,7 @@ class _Run:
 
         async def followed(ended: Awaitable[str]) -> None:
             try:
-                _log.critical("%s, so all parts end", await ended)
+                _log.critical("%s, so all parts end. No order is served until `run` is started again", await ended)
             except Exception as error:
                 _report(error)
             self._fail()

@@ -16,12 +16,14 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 from collections import deque
 from contextlib import suppress
 from datetime import timedelta
 
 from temporalio.api.workflowservice.v1 import UpdateNamespaceRequest
 from temporalio.client import Client
+from temporalio.service import RPCError
 
 from watcher.standalone.settings import TEMPORAL_PORT, UI_PORT, RunOptions
 from worker.runtime.startup import CannotStart
@@ -30,6 +32,11 @@ from workflows.run import search
 HOST = "127.0.0.1"
 RETENTION = timedelta(hours=1)
 """How long closed runs stay in memory. Temporal accepts no shorter time."""
+
+SILENT_SECONDS = 120.0
+"""How long the server may leave all requests unanswered before `run` ends."""
+_ASK_SECONDS = 5.0
+_ANSWER_SECONDS = 10.0
 
 _GUARD = ("/bin/sh", "-c", "read line; kill -s KILL 0")
 _START_SECONDS = 120
@@ -46,6 +53,8 @@ _CONFIGURATION = {
     "matching.numTaskqueueWritePartitions": "1",
     # Otherwise the server reports its version and its usage to its makers.
     "frontend.enableServerVersionCheck": "false",
+    # Nothing uses the HTTP API, and a web page could reach it by DNS rebinding. No browser sends this Host header.
+    "frontend.httpAllowedHosts": '["closed.invalid"]',
 }
 
 _log = logging.getLogger("temporal.server")
@@ -81,7 +90,7 @@ def _try_port(port: int) -> int:
 
 
 class TemporalServer:
-    """The child process `temporal server start-dev`. `start` sets `address` and `ui`."""
+    """The child process `temporal server start-dev`. `start` sets `address`, and `ui` unless that is off."""
 
     def __init__(self, program: str) -> None:
         self.address = ""
@@ -101,10 +110,14 @@ class TemporalServer:
         try:
             flags = [_NO_NEWS] if _NO_NEWS in await asyncio.to_thread(self._help) else []
             port = choose_port(options.port, TEMPORAL_PORT, "--port")
-            ui_port = choose_port(options.ui_port, UI_PORT, "--ui-port")
             self.address = f"{HOST}:{port}"
-            self.ui = f"http://{HOST}:{ui_port}"
-            self._spawn([*flags, f"--port={port}", f"--ui-port={ui_port}", *_flags(namespace)])
+            if options.ui:
+                ui_port = choose_port(options.ui_port, UI_PORT, "--ui-port")
+                self.ui = f"http://{HOST}:{ui_port}"
+                flags.append(f"--ui-port={ui_port}")
+            else:
+                flags.append("--headless")
+            self._spawn([*flags, f"--port={port}", *_flags(namespace)])
         except (OSError, subprocess.TimeoutExpired) as error:
             raise CannotStart(f"{self._program} cannot be run ({error}): {_GET_IT}") from None
         waits = [asyncio.create_task(event.wait()) for event in (self._listening, self._ended)]
@@ -165,6 +178,21 @@ class TemporalServer:
             _log.log(logging.DEBUG if is_banner else logging.WARNING, "%s", line)
         process.wait()
         loop.call_soon_threadsafe(self._ended.set)
+
+
+async def fallen_silent(client: Client) -> str:
+    """Waits until the server has answered no request for `SILENT_SECONDS`, and describes that.
+
+    The request reads the database, so that a server that only accepts connections does not count as answering.
+    """
+    answered = time.monotonic()
+    while time.monotonic() - answered < SILENT_SECONDS:
+        await asyncio.sleep(_ASK_SECONDS)
+        with suppress(RPCError, TimeoutError):
+            async with asyncio.timeout(_ANSWER_SECONDS):
+                await client.count_workflows('WorkflowId = "none"')
+            answered = time.monotonic()
+    return f"Temporal has not answered for {SILENT_SECONDS:g} s"
 
 
 async def shorten_retention(client: Client) -> str:

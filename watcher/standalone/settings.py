@@ -33,6 +33,7 @@ class RunOptions:
     context: str | None
     take_over: bool
     port: int | None
+    ui: bool
     ui_port: int | None
     ignored: list[str]
 
@@ -44,6 +45,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--take-over", action="store_true", help="replace a stopped installation that has an external Temporal")
     add("--port", type=port, help=f"of Temporal, 0 for a free one (default: {TEMPORAL_PORT} if that is free)")
     add("--ui-port", type=port, metavar="PORT", help=f"of its UI, likewise (default: {UI_PORT} if that is free)")
+    add("--no-ui", dest="ui", action="store_false", help="do not start Temporal's UI, which has no login")
 
 
 def port(text: str) -> int:

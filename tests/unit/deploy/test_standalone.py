@@ -99,6 +99,11 @@ def test_standalone_pod_gets_the_take_over_flag_only_if_the_chart_value_is_set(h
     assert container(taking[POD])["args"] == ["run", "--take-over"]
 
 
+def test_chart_value_turns_off_the_ui_of_the_standalone_pod(helm: Helm) -> None:
+    without = named(helm.render(PRODUCT, {**LEAST, "standalone": {"ui": False}}))
+    assert container(without[POD])["args"] == ["run", "--no-ui"]
+
+
 @pytest.mark.parametrize("program", ["worker", "watcher"])
 def test_zero_worker_or_watcher_replicas_scale_the_standalone_pod_to_zero(helm: Helm, program: str) -> None:
     assert named(helm.render(PRODUCT, {**LEAST, program: {"replicas": 0}}))[POD]["spec"]["replicas"] == 0

@@ -5,15 +5,19 @@ from __future__ import annotations
 import asyncio
 import time
 from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from tests.support import clock
 from tests.unit.watcher.test_leader import Leases
 from watcher.leader import NAME, Leader
+from watcher.standalone import lease
 from watcher.standalone.lease import SoleLeader
 from worker.runtime.installation import EXTERNAL, RUN, Installation
 from worker.runtime.startup import CannotStart
+from worker.settings import LONGEST_STEP_SECONDS
+from workflows.reconcile.times import micro_time
 
 SYSTEM = "c5c3-system"
 
@@ -149,3 +153,39 @@ async def test_missing_lease_permission_fails_the_start_instead_of_waiting() -> 
     leases.down.add("run")
     with pytest.raises(CannotStart, match="needs get, create and update"):
         await acquire(run(leases, "run"))
+
+
+@pytest.mark.parametrize(("age", "seconds"), [(0, LONGEST_STEP_SECONDS), (10, LONGEST_STEP_SECONDS - 10), (600, 0)])
+@clock.virtual
+async def test_run_command_waits_for_the_last_steps_of_the_installation_that_it_replaces(
+    age, seconds, monkeypatch
+) -> None:
+    monkeypatch.setattr(lease, "datetime", datetime)  # the virtual one
+    leases = Leases()
+    renewed = micro_time(datetime.now(UTC) - timedelta(seconds=age))
+    spec = {"holderIdentity": "", "leaseTransitions": 2, "renewTime": renewed}
+    leases.write({"metadata": {"name": NAME, "namespace": SYSTEM}, "spec": spec})
+    successor = run(leases, "run", take_over=True)
+    await acquire(successor)
+    assert successor.seconds_until_alone() == pytest.approx(seconds, abs=1)
+
+
+@pytest.mark.parametrize("reachable", [True, False])
+@clock.virtual
+async def test_run_command_renews_its_lease_on_waking_from_sleep_and_stops_if_it_cannot(reachable, monkeypatch) -> None:
+    leases = Leases()
+    first = run(leases, "first")
+    await acquire(first)
+    monkeypatch.setattr(lease, "seconds_asleep", lambda: 0)
+    keeping = asyncio.create_task(first.keep())
+    await asyncio.sleep(0.1)
+    before = leases.lease["metadata"]["resourceVersion"]
+    if not reachable:
+        leases.down.add("first")
+
+    monkeypatch.setattr(lease, "seconds_asleep", lambda: 3600)
+    await asyncio.sleep(0.5)
+
+    assert keeping.done() != reachable
+    assert (leases.lease["metadata"]["resourceVersion"] != before) == reachable
+    await end(keeping)

@@ -1,0 +1,60 @@
+"""The pace at which stuck runs are restarted, and the end of `run` beside a Temporal that hangs."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from itertools import pairwise
+
+import pytest
+
+from tests.support import clock
+from tests.support.watcher.objects import Recorder, ref
+from watcher.index.orders import Index
+from watcher.queue.stuck import SEARCH_SECONDS, StuckRuns
+from watcher.standalone.server import SILENT_SECONDS, fallen_silent
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+
+async def restarts_within(seconds, stuck):
+    signaller, restarts = Recorder(), []
+    signaller.stuck = stuck
+    runs = StuckRuns(signaller, Index(REGISTRY), lambda each: restarts.append((time.monotonic(), each)))
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(runs.run(), seconds)
+    return restarts
+
+
+@clock.virtual
+async def test_run_that_gets_stuck_again_and_again_is_restarted_with_growing_pauses():
+    restarts = await restarts_within(3 * 3600, [ref("team-a", "broken")])
+    minutes = [round((later - earlier) / 60) for (earlier, _), (later, _) in pairwise(restarts)]
+    assert minutes == [1, 2, 4, 8, 16, 30, 30, 30, 30]
+
+
+@clock.virtual
+async def test_ten_runs_are_restarted_in_a_second_and_a_lockout_goes_first():
+    lockout = OrderRef.parse("Lockout:openstack/lockout")
+    orders = [ref("team-a", f"order-{number}") for number in range(100)]
+    restarts = await restarts_within(SEARCH_SECONDS + 1.95, [*orders, lockout])
+    assert [each for _, each in restarts] == [lockout, *orders[:19]]
+
+
+class Server:
+    hangs = False
+
+    async def count_workflows(self, query):
+        await asyncio.sleep(3600 if self.hangs else 0)
+
+
+@clock.virtual
+async def test_run_command_ends_only_after_two_minutes_in_which_its_temporal_has_not_answered():
+    server = Server()
+    watching = asyncio.create_task(fallen_silent(server))
+    for hangs, seconds in ((False, 600), (True, SILENT_SECONDS - 30), (False, 60), (True, SILENT_SECONDS - 10)):
+        server.hangs = hangs
+        await asyncio.sleep(seconds)
+        assert not watching.done()
+    await asyncio.sleep(30)
+    assert watching.result() == "Temporal has not answered for 120 s"
