@@ -2,7 +2,7 @@
 PYTHON ?= $(shell python3 -m deploy.local.interpreter || echo python3)
 INSTANCE ?= demo
 RUN = .venv/bin/python
-COMPILE = uv pip compile pyproject.toml --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders
+COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -30,9 +30,10 @@ docs: .venv/ready                 ## the documentation as a site in build/docs; 
 dist: .venv/ready                 ## the wheel and both packaged charts, in dist/
 	$(RUN) -m deploy.dist
 
-lock:                             ## pins pyproject.toml's packages for development and for the image; needs uv
-	$(COMPILE) --extra dev -o requirements.lock $(ARGS)
-	$(COMPILE) -c requirements.lock -o deploy/image/requirements.lock
+lock:                             ## pins the Python packages of development, of the image and of the stack; needs uv
+	$(COMPILE) pyproject.toml --extra dev -o requirements.lock $(ARGS)
+	$(COMPILE) pyproject.toml -c requirements.lock -o deploy/image/requirements.lock
+	for each in deploy/local/*.in; do $(COMPILE) $$each -o $${each%.in}.lock $(ARGS) || exit; done
 
 prove: .venv/ready                ## the long runs: idle for ten minutes, two hundred orders, killed workers
 	$(RUN) -m pytest -m prove $(ARGS)

@@ -5,17 +5,21 @@ The file is anonymous and in memory, so even a killed process leaves nothing beh
 
 from __future__ import annotations
 
+import ctypes
 import os
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+_MFD_CLOEXEC = 1
 
 
 @contextmanager
 def nameless(content: bytes) -> Iterator[str]:
     """Yields the path of an in-memory file with this content. Outside Linux it is a private temporary file."""
-    if hasattr(os, "memfd_create"):
-        number = os.memfd_create("c5c3", os.MFD_CLOEXEC)
+    if sys.platform == "linux":
+        number = _memfd()
         try:
             os.fchmod(number, 0o600)
             os.write(number, content)
@@ -27,3 +31,11 @@ def nameless(content: bytes) -> Iterator[str]:
         file.write(content)
         file.flush()
         yield file.name
+
+
+def _memfd() -> int:
+    """Calls the C library, because a Python that was built for an old one, such as conda's, lacks `os.memfd_create`."""
+    number: int = ctypes.CDLL(None, use_errno=True).memfd_create(b"c5c3", _MFD_CLOEXEC)
+    if number < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return number

@@ -70,6 +70,8 @@ def _trusting(certificates: str) -> ssl.SSLContext:
     """Returns a TLS context that trusts the system's authorities and these certificates, which need not be roots."""
     context = ssl.create_default_context()
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    # From Python 3.13 on, the default refuses a CA from plain `openssl req -x509`, which other clients accept.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if certificates:
         context.load_verify_locations(cadata=certificates)
     return context

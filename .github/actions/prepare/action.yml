@@ -16,8 +16,9 @@ runs:
         init-shell: none
     - uses: actions/cache@v4
       with:
+        # An exclusion has no effect below an included folder, so the folder's entries are included instead.
         path: |
-          ~/.cache/c5c3-orders
+          ~/.cache/c5c3-orders/*
           !~/.cache/c5c3-orders/instances
         key: stack-${{ inputs.python }}-${{ hashFiles('deploy/local/provide/**', 'deploy/local/programs/**', 'deploy/local/*.lock') }}
     - run: make .venv/ready PYTHON=python
