@@ -37,5 +37,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0  # the upgrade proof takes the previous release from the history
       - uses: ./.github/actions/prepare
       - run: make test-rest

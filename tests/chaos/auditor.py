@@ -12,9 +12,10 @@ from typing import NamedTuple
 from deploy.local import kube
 from deploy.local.parts import mariadb, openbao, planes, rabbitmq
 from tests.chaos.bundles import Bundle, State
-from tests.chaos.clients import DELIVERING, Clients
+from tests.chaos.clients import Clients
 from tests.chaos.people import Foreign
 from tests.support.stack.databases import DATABASES, GENERATORS
+from tests.support.stack.kinds import DELIVERING
 from tests.support.stack.stage import Object, Stage
 from tests.support.stack.tenants import CHILD_RESOURCES
 from tests.support.stack.vhosts import HAS_BROKER

@@ -7,11 +7,10 @@ from dataclasses import dataclass, field
 
 from deploy.local import kube
 from tests.chaos.bundles import Bundle
+from tests.support.stack.kinds import DELIVERING
 from tests.support.stack.services import decoded
 from tests.support.stack.stage import Placed, Stage
 from tests.support.stack.vhosts import opens
-
-DELIVERING = ("KeystoneUser", "KeystoneApplicationCredential", "KeystoneService", "MariaDBDatabase", "RabbitMQVhost")
 
 
 @dataclass

@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from deploy.local import kube
 from deploy.local.parts import openbao, stores
-from tests.prove.client import logging_in, new_database, refreshed, replica_down, rotated
+from tests.support.stack.client import logging_in, new_database, refreshed, replica_down, rotated
 from tests.support.stack.databases import Database
 from tests.support.stack.services import Service, account
 from tests.support.stack.stage import Stage, until

@@ -12,9 +12,9 @@ import pytest
 
 from deploy.local import kube
 from tests.bench import history
-from tests.prove.client import Logins
 from tests.prove.conftest import ORDERS, SECONDS
 from tests.support import audit
+from tests.support.stack.client import Logins
 from tests.support.stack.services import Service, account
 from tests.support.stack.stage import Object, Stage, condition, unique, until
 from tests.support.stack.tenants import Tenant, Tenants

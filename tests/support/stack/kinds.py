@@ -13,6 +13,8 @@ from tests.support.stack.tenants import Ordered, Tenant
 from tests.support.stack.vhosts import HAS_BROKER, Vhost, bus_of
 from workflows.registry import REGISTRY
 
+DELIVERING = ("KeystoneUser", "KeystoneApplicationCredential", "KeystoneService", "MariaDBDatabase", "RabbitMQVhost")
+
 
 def kinds_and_clusters() -> set[tuple[str, str]]:
     """Each kind of the registry with each cluster where it lives."""

@@ -1,0 +1,23 @@
+"""From the previous release to this checkout, back as Helm does it, and forward again."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.upgrades.installing import CHECKOUT, PREVIOUS, installed
+from tests.support.upgrades.proof import installation
+
+pytestmark = pytest.mark.timeout(1200)
+
+
+async def test_orders_are_served_unchanged_after_an_upgrade_and_after_a_rollback(real_stack, tmp_path):
+    async with installed(real_stack, PREVIOUS, tmp_path) as previous, installation(real_stack, previous) as orders:
+        await orders.change_to(CHECKOUT)
+
+        await orders.resync_all()
+        await orders.change_to(previous)
+        # The previous release's watcher restarts no stuck run, so its worker has to replay every history.
+        assert await orders.restarted_runs() == []
+
+        await orders.change_to(CHECKOUT)
+        await orders.delete_all()
