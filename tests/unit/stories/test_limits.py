@@ -10,6 +10,7 @@ import pytest
 
 from tests.support.fakes.rules import V3_PRE
 from tests.support.stories import left_out
+from tests.support.stories.groups import Groups
 from tests.support.stories.known import Limit, play_limit
 from tests.support.stories.services import Services
 
@@ -71,3 +72,16 @@ def test_user_that_korc_3_has_made_again_ends_with_its_order() -> None:
         somebody edits the K-ORC User of 'one'; a minute passes
         """
     play_limit(left_out.REMADE_BY_KORC, Services, lines, fails_with="is left: .*imager", korc=V3_PRE)
+
+
+@pytest.mark.xfail(
+    strict=True,
+    raises=Limit,
+    reason="An order's finalizer is removed by hand, and its successor is deleted before it has a finalizer",
+)
+def test_role_ends_although_the_successor_of_a_stripped_order_is_deleted_before_its_finalizer() -> None:
+    lines = """
+        the first order is replaced by force with one for the same group
+        the order 'one' is deleted
+        """
+    play_limit(left_out.DELETED_BEFORE_FINALIZER, Groups, lines, fails_with="a role outlives its order")

@@ -297,10 +297,27 @@
             spelling, and order it so.
           in_message: true
         DuplicateRoleAssignment:
-          meaning: An older order has the same user or group, project and role.
+          meaning: Another order has the same user or group, project and role, perhaps under other names.
           who: tenant
-          help: Delete one of the two orders. The message names the other.
+          help: >-
+            Delete one of the two orders. The message names the other if it is in your namespace. Otherwise the role is
+            granted already, and this order takes it over once the other is deleted.
           in_message: true
+        RoleAssignmentCollision:
+          meaning: The group already has the role on the existing project, and no order has granted it.
+          who: tenant
+          help: >-
+            Delete the order, which leaves the role as it is. If the order is to own the role, an administrator removes
+            it with `openstack role remove`, and the order then grants it.
+          in_message: true
+        ProjectNotAllowed:
+          meaning: >-
+            The plane does not let this namespace use the existing project. The order is frozen, and a role that was
+            granted before stays.
+          who: platform
+          help: >-
+            If the namespace should have the project, run `c5c3-orders plane assign {plane} {place} --project NAME`.
+          frozen: true
         WaitingForServiceAccounts:
           meaning: K-ORC has not found or granted the role yet.
           who: platform
