@@ -47,6 +47,14 @@ def _deletes_a_service(story: Any) -> bool:
     )
 
 
+def _successor_lacks_finalizer(story: Any) -> bool:
+    """True if the role assignment 'one' has no finalizer yet, and an earlier order of that name has left children."""
+    order = story.admin.objects.get(("keystoneroleassignments", story.tenant, "one"))
+    labels = (live["metadata"].get("labels") or {} for live in story.admin.objects.values())
+    has_children = any(each.get("c5c3.io/keystoneroleassignment-name") == "one" for each in labels)
+    return order is not None and not order["metadata"].get("finalizers") and has_children
+
+
 LATE_404 = LeftOut(
     "test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletion",
     event="a gateway answers 404 in Keystone's place",
@@ -66,6 +74,11 @@ LATE_ENDPOINT = LeftOut(
     "test_foreign_endpoint_that_is_added_after_the_last_search_stays",
     event="somebody adds an endpoint to the service",
     when=_deletes_a_service,
+)
+DELETED_BEFORE_FINALIZER = LeftOut(
+    "test_role_ends_although_the_successor_of_a_stripped_order_is_deleted_before_its_finalizer",
+    event="the order 'one' is deleted",
+    when=_successor_lacks_finalizer,
 )
 REMADE_BY_KORC = LeftOut("test_user_that_korc_3_has_made_again_ends_with_its_order")
 
