@@ -16,6 +16,7 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli import orders, show
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import (
+    aggregation,
     leftovers,
     lockouts,
     management,
@@ -127,6 +128,7 @@ async def _clusters(
     by_area = await asyncio.gather(
         guarded("management", management.checks(clusters.management, reach.settings, registry, listed.orders)),
         guarded("rights", _rights(clusters.management, reach, account, caller, standalone)),
+        guarded("rights", aggregation.checks(clusters.management)),
         guarded("targets", targets.checks(clusters, registry)),
         guarded("planes", planes.checks(clusters, listed.orders)),
         guarded("orders", leftovers.children(clusters, registry)),
