@@ -153,7 +153,11 @@ def _cause(probing: Probing, probe: Child) -> tuple[str, str]:
     report = korc.latest_message(probe)
     status = korc.http_status(report)
     if korc.login_refused(probe):
-        message = f"Keystone refuses the application credential of {plane.admin_user!r}. K-ORC: {report}"
+        message = (
+            f"Keystone refuses the application credential of {plane.admin_user!r}. Its secret may be wrong, it may have"
+            " expired, or its user or project may be disabled. With disable_user_account_days_inactive, Keystone"
+            f" disables such a user unless it has the option ignore_user_inactivity. K-ORC: {report}"
+        )
         return korc.AUTHENTICATION_FAILED, message
     if status == 403:
         message = f"Keystone accepts the login of {plane.admin_user!r}, but it lacks the role admin. K-ORC: {report}"

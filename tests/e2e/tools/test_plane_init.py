@@ -15,7 +15,7 @@ from deploy.local.parts import keystone
 from tests import ROOT
 from tests.support.command_line import closed_port, run
 from tests.support.pages import blocks
-from tests.support.stack.admins import administrator, saved
+from tests.support.stack.admins import administrator, for_keystone, saved
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import unique
 
@@ -104,6 +104,7 @@ async def test_login_that_the_spec_cannot_express_is_printed_as_a_whole_clouds_y
             for cloud, owner in zip(clouds, (admin, outsider), strict=True):
                 printed = await init(admin, tmp_path, mine=cloud)
                 assert ("is restricted" in printed.err) == (owner is admin)
+                assert ("ignore_user_inactivity" in printed.err) == (owner is admin)
                 secret, plane = yaml.safe_load_all(printed.out)
                 source = {"name": secret["metadata"]["name"], "key": "clouds.yaml"}
                 assert plane["spec"]["korc"]["adminCredential"]["passwordSecretRef"] == source
@@ -137,10 +138,10 @@ async def test_unusable_admin_login_is_refused_in_one_line_with_the_cause(real_s
                 assert cause in printed.err
 
 
-async def test_unknown_role_is_refused_and_an_internal_interface_gets_a_warning(admin, tmp_path):
+async def test_init_warns_of_an_unknown_role_and_an_internal_interface_and_assign_refuses_the_role(admin, tmp_path):
     printed = await init(admin, tmp_path, "--assign", "maps=Member", mine=admin.cloud())
-    assert (printed.code, printed.out) == (1, "")
-    assert "no role 'Member'. Did you mean 'member'?" in printed.err
+    assert (printed.code, "- Member" in printed.out) == (0, True)
+    assert "warning: Keystone has no role 'Member'. Did you mean 'member'?" in printed.err
     printed = await init(admin, tmp_path, mine=admin.cloud(identity_interface="internal"))
     assert "endpointType: internal" in printed.out
     assert "warning: tenants receive the internal interface" in printed.err
@@ -171,12 +172,13 @@ async def test_plane_init_keeps_the_live_planes_namespaces_on_request_and_otherw
         await Shell(admin.stage, tmp_path).run(f"kubectl -n {place[1]} delete controlplane mine")
 
 
-async def test_documented_commands_create_an_unrestricted_application_credential_for_the_admin(real_stack, tmp_path):
+async def test_documented_commands_create_an_unrestricted_credential_of_a_user_that_stays_active(real_stack, tmp_path):
     (commands,) = [block for block in blocks(ROOT / "docs/how-to/planes.md", "sh") if "password=" in block.text]
     api = real_stack.keystone
     try:
-        await Shell(real_stack, tmp_path, OS_CLOUD="admin").follow([commands])
+        await Shell(real_stack, tmp_path, OS_CLOUD="admin", **for_keystone(real_stack)).follow([commands])
         (user,) = await api.users("c5c3-admin", "default")
+        assert user["options"]["ignore_user_inactivity"]
         listed = await api.request("GET", f"/users/{user['id']}/application_credentials")
         assert [credential["unrestricted"] for credential in listed["application_credentials"]] == [True]
     finally:

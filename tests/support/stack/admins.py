@@ -72,6 +72,12 @@ async def administrator(stage: Stage, role: str = "admin", domain: str = "defaul
         await api.delete("projects", project["id"])
 
 
+def for_keystone(stage: Stage) -> dict[str, str]:
+    """The variables with which the manual's `curl` commands reach Keystone."""
+    authority = keystone.authority_pair(stage.stack).certificate
+    return {"KEYSTONE": keystone.auth_url(stage.stack), "CURL_CA_BUNDLE": str(authority)}
+
+
 def saved(folder: Path, name: str = "clouds.yaml", **clouds: Object) -> str:
     """Writes the clouds, and returns the file's path."""
     (folder / name).write_text(yaml.safe_dump({"clouds": clouds}))

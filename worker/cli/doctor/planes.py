@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from base64 import b64decode
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
@@ -44,7 +44,7 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     if not planes:
         remedy = "every order names the plane that serves it: `c5c3-orders plane init` prints one"
         return [warn(AREA, "there is no ControlPlane", remedy)]
-    parts = (_credential, _restriction, _bundles, _database)
+    parts = (_credential, _application_credential, _bundles, _database)
     pending = [part(clusters, plane) for plane in planes for part in parts]
     pending += [brokers.checks(clusters.management, plane, orders) for plane in planes]
     pending.append(stores.checks(clusters.management, planes, orders))
@@ -138,8 +138,8 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     return checks or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC has imported its domain")]
 
 
-async def _restriction(clusters: Clusters, plane: ControlPlane) -> list[Check]:
-    """Warns if the plane's admin login is a restricted application credential. It logs in to find that out.
+async def _application_credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+    """Logs in with the plane's application credential. Warns if it is restricted, or its user can become inactive.
 
     A plane with a password is skipped, because a failed login could lock the admin out.
     """
@@ -151,12 +151,17 @@ async def _restriction(clusters: Clusters, plane: ControlPlane) -> list[Check]:
             if cloud.has_password:  # the user's own Secret has been edited since the probe
                 return []
             session, token = await asyncio.to_thread(login.connect, cloud)
-            session.session.close()
+            user_id = str(token.user_id)
+            with closing(session.session):
+                can_lapse = await asyncio.to_thread(login.can_become_inactive, session, cloud, user_id)
     except NotDone as error:
         return [skip(AREA, f"{plane.key}: its application credential was not checked for a restriction: {error}")]
+    checks = []
     if login.is_restricted(token):
-        return [warn(AREA, f"{plane.key}: {login.RESTRICTED}", login.UNRESTRICT)]
-    return [ok(AREA, f"{plane.key}: the admin's application credential is unrestricted")]
+        checks.append(warn(AREA, f"{plane.key}: {login.RESTRICTED}", login.UNRESTRICT))
+    if can_lapse:
+        checks.append(warn(AREA, f"{plane.key}: {login.INACTIVITY}", login.exemption(cloud, user_id)))
+    return checks or [ok(AREA, f"{plane.key}: the admin's application credential is unrestricted")]
 
 
 async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:

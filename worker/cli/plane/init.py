@@ -70,13 +70,16 @@ def manifests(
     session, token = login.connect(cloud)
     with closing(session.session):
         admin = login.admin_of(cloud, token)
-        roles.refuse_unknown(session, cloud.auth_url, checked_roles)
+        roles.warn_of_unknown(session, cloud.auth_url, checked_roles)
         in_ldap = login.seems_to_be_in_ldap(session, cloud, admin)
+        can_lapse = login.can_become_inactive(session, cloud, admin.user_id)
     ca = _authority(cloud, admin, whole=whole_cacert)
     live = asyncio.run(_live_plane(namespace, name, kubeconfig, context, required=keep_assigned))
 
     complain(_summary(cloud, admin, ca))
     _warn_about_login(cloud, admin, in_ldap=in_ldap, chose_interface=interface is not None)
+    if can_lapse:
+        complain(f"warning: {login.INACTIVITY}; {login.exemption(cloud, admin.user_id)}")
     consents = _consents(live, assign, allow_services, keep=keep_assigned)
     secret, plane = _objects(name, namespace, cloud, admin, ca.pem)
     # A list that is left out can be kept by `plane assign`, also while a GitOps tool applies the rest.
@@ -187,6 +190,8 @@ def _places(consents: Consents) -> set[str]:
         places.add(named)
         if entry.get("allowedGroups"):
             places.add(f"{named} (groups)")
+        if entry.get("allowedProjects"):
+            places.add(f"{named} (projects)")
     return places
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, cast
@@ -24,6 +25,10 @@ RESTRICTED = (
     " is disabled or has another password"
 )
 UNRESTRICT = "create one with `openstack application credential create --unrestricted`, and run `plane init` for it"
+INACTIVITY = (
+    "a Keystone with disable_user_account_days_inactive will disable the admin's user, because a login by application"
+    " credential does not count as activity"
+)
 
 
 @dataclass(frozen=True)
@@ -88,7 +93,40 @@ def seems_to_be_in_ldap(session: Session, cloud: AdminCloud, admin: Admin) -> bo
             user_id = session.get(f"{cloud.auth_url}/users", params=query).json()["users"][0]["id"]
         except (exceptions.ClientException, ValueError, LookupError):
             return False
-    return not re.fullmatch("[0-9a-f]{32}", user_id)
+    return not is_in_database(user_id)
+
+
+def is_in_database(id_: str) -> bool:
+    """True if the id is one that Keystone's SQL backend gives. A user or group in LDAP has another form of id."""
+    return re.fullmatch("[0-9a-f]{32}", id_) is not None
+
+
+def can_become_inactive(session: Session, cloud: AdminCloud, user_id: str) -> bool:
+    """True if a Keystone that disables inactive users would disable this one, although the login is in use.
+
+    Keystone's API does not show whether it does that. A user whose options cannot be read counts as not exempt.
+    """
+    if cloud.has_password or not is_in_database(user_id):
+        return False
+    try:
+        options = session.get(f"{cloud.auth_url}/users/{user_id}").json()["user"]["options"]
+    except (exceptions.ClientException, ValueError, LookupError):
+        return True
+    return not options.get("ignore_user_inactivity")
+
+
+def exemption(cloud: AdminCloud, user_id: str) -> str:
+    """Returns the remedy for `INACTIVITY`."""
+    body = '{"user":{"options":{"ignore_user_inactivity":true}}}'
+    return f"exempt the user: {curl('PATCH', f'{cloud.auth_url}/users/{user_id}', body)}"
+
+
+def curl(method: str, url: str, body: str = "") -> str:
+    """Returns the shell command for a request to Keystone that `openstack` has no command for."""
+    command = f'curl -fsS -X {method} -H "X-Auth-Token: $(openstack token issue -f value -c id)" {shlex.quote(url)}'
+    if body:
+        command += f" -H 'Content-Type: application/json' -d {shlex.quote(body)}"
+    return command
 
 
 def is_restricted(token: AccessInfoV3) -> bool:

@@ -30,7 +30,18 @@ def refuse_privileged(roles: Iterable[str]) -> None:
 
 
 def refuse_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:
-    """Raises UnknownRole unless Keystone has each role in this spelling. Only warns if Keystone does not list roles."""
+    """Raises UnknownRole unless Keystone has each role in this spelling."""
+    if problem := _lacking(session, auth_url, roles):
+        raise UnknownRole(f"{problem} {_OVERRIDE}")
+
+
+def warn_of_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:
+    if problem := _lacking(session, auth_url, roles):
+        complain(f"warning: {problem} Orders for a missing role wait until it exists")
+
+
+def _lacking(session: Session, auth_url: str, roles: Sequence[str]) -> str:
+    """Describes the roles that Keystone lacks. Empty if it has all, or, after a warning, if it does not list roles."""
 
     def listed(**query: str) -> list[str]:
         return [role["name"] for role in session.get(f"{auth_url}/roles", params=query).json()["roles"]]
@@ -41,9 +52,10 @@ def refuse_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> Non
         known = listed() if unknown else []
     except (ClientException, ValueError, KeyError):
         complain("warning: the roles were not checked, because Keystone does not list them")
-        return
-    if unknown:
-        harmless = sorted(role for role in known if role.lower() not in _PRIVILEGED)
-        near = difflib.get_close_matches(unknown[0].lower(), harmless, 1)
-        hint = f"Did you mean {near[0]!r}?" if near else f"Its roles include {', '.join(harmless[:10])}."
-        raise UnknownRole(f"Keystone has no role {' or '.join(map(repr, unknown))}. {hint} {_OVERRIDE}")
+        return ""
+    if not unknown:
+        return ""
+    harmless = sorted(role for role in known if role.lower() not in _PRIVILEGED)
+    near = difflib.get_close_matches(unknown[0].lower(), harmless, 1)
+    hint = f"Did you mean {near[0]!r}?" if near else f"Its roles include {', '.join(harmless[:10])}."
+    return f"Keystone has no role {' or '.join(map(repr, unknown))}. {hint}"
