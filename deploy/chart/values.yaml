@@ -122,6 +122,10 @@ leaderElection:
 audit:
   enabled: false
   schedule: "17 * * * *"
+  # An order whose resource was changed by hand in Keystone turns False. With false, only the Job reports the change.
+  resync: true
+  # Roles that may be granted without an order, such as CloudKitty's rating.
+  acceptedRoles: []
   # For the NetworkPolicy.
   keystonePorts: [443, 5000]
   resources:

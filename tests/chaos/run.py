@@ -123,8 +123,7 @@ class Run:
     async def _products_audit(self) -> list[Violation]:
         shell = Shell(self.stage, self.stage.stack.folder, **for_openbao(self.stage))
         found = json.loads(await shell.run("c5c3-orders audit --plane openstack/cp -o json || true"))
-        # K-ORC 2.6 cannot set an endpoint's region.
-        findings = [each["text"] for each in found["findings"] if each["problem"] != "not in the region"]
+        findings = [each["text"] for each in found["findings"]]
         return [Violation("audit", text) for text in (*findings, *found["errors"])]
 
     async def clear(self) -> list[Violation]:

@@ -13,7 +13,7 @@
 ---
 {{- end }}
 {{- end }}
-# Compares Keystone with the orders, and has them report what was changed by hand. A Job fails if it has a finding, and its log lists them.
+# Compares Keystone with the orders. A Job fails if it has a finding, and its log lists them.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -52,7 +52,16 @@ spec:
             - name: audit
               image: {{ include "c5c3.image" . }}
               imagePullPolicy: {{ .Values.image.pullPolicy }}
-              args: [worker.cli, audit, --resync]
+              args:
+                - worker.cli
+                - audit
+                {{- /* `helm upgrade --reuse-values` leaves out a value that the earlier chart did not have. */}}
+                {{- if dig "resync" true .Values.audit }}
+                - --resync
+                {{- end }}
+                {{- range .Values.audit.acceptedRoles }}
+                - {{ printf "--accept-role=%s" . | quote }}
+                {{- end }}
               env:
                 {{- include "c5c3.variable" (list "C5C3_CLUSTERS_NAMESPACE" .Values.clustersNamespace.name) | nindent 16 }}
                 {{- include "c5c3.variable" (list "TMPDIR" "/dev/shm") | nindent 16 }}

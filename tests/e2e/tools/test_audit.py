@@ -10,6 +10,7 @@ import pytest
 
 from deploy.local.parts import openbao
 from deploy.local.parts.keystone import REGION, auth_url
+from tests.support.stack.admins import for_keystone
 from tests.support.stack.services import whole
 from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import unique, until
@@ -19,17 +20,17 @@ pytestmark = pytest.mark.timeout(900)
 
 @pytest.fixture
 def shell(real_stack, tmp_path):
-    return Shell(real_stack, tmp_path, **for_openbao(real_stack))
+    return Shell(real_stack, tmp_path, **for_openbao(real_stack), **for_keystone(real_stack))
 
 
 async def findings(shell, *about):
-    """The findings that name one of these words. Other tests may have left resources on purpose."""
+    """The findings and notes that name one of these words. Other tests may have left resources on purpose."""
     said = await shell.run("c5c3-orders audit --plane openstack/cp --os-cloud admin -o json && echo 0 || echo $?")
     document, _, code = said.rstrip().rpartition("\n")
     found = json.loads(document)
     assert (found["errors"], int(code)) == ([], 0 if found["clean"] else 1)
     assert found["clean"] == (not found["findings"])
-    return [each for each in found["findings"] if any(word in str(each) for word in about)]
+    return [each for each in (*found["findings"], *found["notes"]) if any(word in str(each) for word in about)]
 
 
 async def test_audit_finds_each_manual_change_and_its_remedy_works(real_stack, tenants, register, shell):
@@ -38,6 +39,7 @@ async def test_audit_finds_each_manual_change_and_its_remedy_works(real_stack, t
     await service.is_ready()
     (user,), (project,) = await keystone.users(name=tenant.name), await keystone.projects(name=tenant.name)
     (row,), (account,) = await service.service_rows(), await service.user_rows()
+    (own_project,) = await service.project_rows()
     role = {each["name"]: each["id"] for each in await keystone.roles()}
     urls = {each["interface"]: each["id"] for each in await keystone.endpoints(row["id"])}
     group = await keystone.create("groups", name=unique("theirs"), domain_id="default")
@@ -52,6 +54,9 @@ async def test_audit_finds_each_manual_change_and_its_remedy_works(real_stack, t
     await keystone._send("POST", auth_url(real_stack.stack), "/OS-TRUST/trusts", {"trust": trust}, None, token)
     ec2 = json.dumps({"access": unique("access"), "secret": "unused"})
     await keystone.create("credentials", type="ec2", user_id=user["id"], project_id=project["id"], blob=ec2)
+    await keystone.create("credentials", type="totp", user_id=user["id"], blob="GEZDGNBVGY3TQOJQGEZDGNBVGY")
+    account_login = (await service.credentials())["password"]
+    await keystone.application_credential(account["id"], account_login, own_project["id"], name="stolen")
     for path, body in (
         (f"/users/{account['id']}", {"user": {"enabled": False}}),
         (f"/projects/{project['id']}", {"project": {"name": unique("it's $(renamed)")}}),
@@ -66,7 +71,7 @@ async def test_audit_finds_each_manual_change_and_its_remedy_works(real_stack, t
     await keystone.request("PUT", f"/system/users/{user['id']}/roles/{role['reader']}")
     await keystone.request("PUT", f"/projects/{project['id']}/groups/{group['id']}/roles/{role['reader']}")
     await keystone.request("PUT", f"/groups/{group['id']}/users/{user['id']}")
-    await keystone.create("projects", name=unique("audited-left"), domain_id="default", tags=["c5c3-order-1"])
+    lost = await keystone.create("projects", name=unique("audited-left"), domain_id="default", tags=["c5c3-order-1"])
     await keystone.create("users", name=unique("c5c3-new-audited"), domain_id="default")
     bao = openbao.connection(real_stack.stack).client()
     left = f"openstack/keystone/openstack/{unique('audited')}/service-accounts/credentials"
@@ -78,24 +83,28 @@ async def test_audit_finds_each_manual_change_and_its_remedy_works(real_stack, t
         *[("changed", "KeystoneService")] * 2,
         ("disabled", "KeystoneService"),
         ("granted without an order", "KeystoneProject"),
-        ("granted without an order", "KeystoneService"),
-        *[("granted without an order", "KeystoneUser")] * 5,
-        *[("left over", "")] * 3,
+        *[("granted without an order", "KeystoneService")] * 2,
+        *[("granted without an order", "KeystoneUser")] * 6,
+        *[("left over", "")] * 2,
         ("missing", "KeystoneApplicationCredential"),
         ("missing", "KeystoneRoleAssignment"),
         ("missing", "KeystoneService"),
+        ("no order", ""),
         ("not in the region", "KeystoneService"),
         ("renamed", "KeystoneProject"),
     ]
-    for each in reversed(found):
-        command = each["remedy"].rpartition(": ")[2]
+    (stolen,) = [each for each in found if "'stolen'" in each["text"]]
+    found.remove(stolen)
+    for each in (stolen, *reversed(found)):  # the first remedy runs while its user is still disabled
+        command = re.sub(r"^[A-Z].*?: ", "", each["remedy"])
         if command.startswith("bao "):  # the stack has no such command on its path
             await asyncio.to_thread(bao.delete, f"kv-v2/metadata/{command.split()[-1]}")
         else:
-            await shell.run(f"OS_CLOUD=admin {command}")
+            await shell.run(f"export OS_CLOUD=admin; {command}")
     await until(lambda: findings(shell, "audited"), lambda left: not left)
     await keystone.delete("groups", group["id"])
     await keystone.delete("projects", foreign["id"])
+    await keystone.delete("projects", lost["id"])
 
     said = await shell.run("c5c3-orders audit --os-cloud admin || echo $?; c5c3-orders audit --plane none || echo $?")
     assert re.search(r"add --plane with one of .*\n2\n.*there is no ControlPlane none.*\n1\n", said, re.DOTALL)

@@ -35,7 +35,7 @@ class KeystoneSession:
     failing: dict[str, int] = field(default_factory=dict)
     members: dict[str, list[str]] = field(default_factory=dict)
     trusts: list[Row] = field(default_factory=list)
-    ec2: list[Row] = field(default_factory=list)
+    credentials: list[Row] = field(default_factory=list)
     requested: list[str] = field(default_factory=list)
     session: requests.Session = field(default_factory=requests.Session)
 
@@ -58,7 +58,7 @@ class KeystoneSession:
             case ["users", _, "credentials", "OS-EC2"]:
                 return 403 if self.delegated else {"credentials": []}
             case ["credentials"]:
-                rows = [row for row in self.ec2 if query.get("user_id", row["user_id"]) == row["user_id"]]
+                rows = [row for row in self.credentials if query.get("user_id", row["user_id"]) == row["user_id"]]
                 return self._cut("credentials", [] if self.delegated else rows, query)
             case [collection]:
                 return self._cut(collection, self._rows(_KINDS[collection]), query, has_pages=collection in _PAGED)

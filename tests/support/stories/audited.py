@@ -51,7 +51,7 @@ class AuditedTenant(Tenants):
             body = {"metadata": {"namespace": namespace, "name": TENANT_STORE}, "spec": spec}
             await self.admin.apply(SECRET_STORE, body, force=True)
 
-    async def audit(self, *, resync: bool = False) -> Audited:
+    async def audit(self, *, resync: bool = False, accepted: tuple[str, ...] = ()) -> Audited:
         reach = Reach(with_planes(()), settings(shared_service_types=self.shared_types), None, None)
         reach._clusters = self.world.clusters
 
@@ -63,7 +63,7 @@ class AuditedTenant(Tenants):
             mock.patch.object(login, "connect", return_value=(self.api, None)),
             mock.patch.object(openbao, "client", return_value=bao),
         ):
-            return await audit.audited(reach, None, None, with_resync=resync)
+            return await audit.audited(reach, None, None, with_resync=resync, accepted_roles=accepted)
 
     async def problems(self) -> list[tuple[Problem, str]]:
         """The findings of a complete audit, with their orders."""

@@ -385,6 +385,9 @@ def test_audit_cronjob_has_its_own_service_account_if_the_chart_creates_rbac(hel
 
     assert job({}) == (["audit", "--resync"], "c5c3-orders-audit", {"get", "list", "update"})
     assert job({"rbac": {"create": False}}) == (["audit", "--resync"], "c5c3-operator", set())
+    tolerant = {"audit": {"resync": False, "acceptedRoles": ["rating", "a: b"]}}
+    assert job(tolerant)[0] == ["audit", "--accept-role=rating", "--accept-role=a: b"]
+    assert job({"audit": {"resync": None, "acceptedRoles": None}})[0] == ["audit", "--resync"]
 
 
 def test_network_policy_allows_egress_to_the_ports_in_the_values(helm: Helm) -> None:

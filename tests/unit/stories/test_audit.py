@@ -45,7 +45,7 @@ async def test_resync_is_requested_only_for_findings_that_an_order_can_confirm(s
     story.keystone.add("Service", "theirs", type="block-storage")
     story.keystone.add("Service", "disabled", type="volumev3", enabled=False)
     story.keystone.add("Project", "foreign")
-    story.keystone.add("Project", "lost", tags=["c5c3-order-0b1c"])
+    story.keystone.add("User", "c5c3-new-0b1c")
     credential, project, role = ids(story, "credential", "project", "role")
     assert await story.problems() == [
         (Problem.MISSING, credential),
@@ -85,7 +85,9 @@ async def test_truncated_or_failed_list_is_read_completely_or_reported(story):
     story.keystone.add("Project", "lost", tags=["c5c3-order-0b1c"])
     for list_limit, max_db_limit in ((None, 2), (2, 1000)):
         story.api.list_limit, story.api.max_db_limit = list_limit, max_db_limit
-        assert await story.problems() == [(Problem.LEFT_OVER, "")]
+        found = await story.audit()
+        assert (found.clean, [note.problem for note in found.notes]) == (True, [Problem.NO_ORDER])
+        assert "delete" not in found.notes[0].remedy
 
     story.api.list_limit, story.api.max_db_limit = 4, 4
     (error,) = (await story.audit()).errors
@@ -118,7 +120,7 @@ async def test_children_that_cannot_be_listed_make_the_audit_incomplete(story):
 
 
 @story_test
-async def test_groups_trusts_and_ec2_credentials_of_ordered_users_are_reported(story):
+async def test_groups_trusts_and_other_logins_of_ordered_users_are_reported(story):
     user = user_of(story)
     foreign = story.keystone.add("User", "foreign")
     story.api.members = {story.keystone.add("Group", "operators"): [user, foreign]}
@@ -128,7 +130,12 @@ async def test_groups_trusts_and_ec2_credentials_of_ordered_users_are_reported(s
         {**trust, "id": "expired", "expires_at": "2020-01-01T00:00:00.000000Z"},
         {"id": "theirs", "trustor_user_id": foreign, "trustee_user_id": user},
     ]
-    story.api.ec2 = [{"id": "key", "user_id": user}, {"id": "theirs", "user_id": foreign}]
+    story.api.credentials = [
+        {"id": "key", "type": "ec2", "user_id": user},
+        {"id": "seed", "type": "TOTP", "user_id": user},
+        {"id": "no-login", "type": "cert", "user_id": user},
+        {"id": "theirs", "type": "ec2", "user_id": foreign},
+    ]
     reader = story.keystone.id_of("Role", "reader")
     story.keystone.create("RoleAssignment", {"userID": user, "projectID": "deleted", "roleID": reader}, "somebody")
 
@@ -136,6 +143,7 @@ async def test_groups_trusts_and_ec2_credentials_of_ordered_users_are_reported(s
     (group,) = story.api.members
     assert remedies == [
         "openstack credential delete key",
+        "openstack credential delete seed",
         f"openstack group remove user {group} {user}",
         "openstack trust delete live",
     ]
@@ -150,7 +158,23 @@ async def test_groups_trusts_and_ec2_credentials_of_ordered_users_are_reported(s
 
 
 @story_test
-async def test_catalog_entry_outside_its_region_or_sharing_its_type_is_reported(story):
+async def test_accepted_role_may_be_granted_without_an_order_and_other_roles_may_not(story):
+    project = story.keystone.id_of("Project", "one-project")
+    rating = story.keystone.add("Role", "rating")
+    foreign = story.keystone.add("User", "cloudkitty")
+    for user, role in ((foreign, rating), (user_of(story), rating), (foreign, story.keystone.id_of("Role", "reader"))):
+        story.keystone.create("RoleAssignment", {"userID": user, "projectID": project, "roleID": role}, "somebody")
+    assert len(await story.problems()) == 3
+
+    found = await story.audit(accepted=("rating", "raeder"))
+    assert [each.text for each in found.findings] == [
+        "user 'cloudkitty' has the role 'reader' on project 'one-project'"
+    ]
+    assert ["'raeder'" in line for line in found.skipped] == [True]
+
+
+@story_test
+async def test_shared_type_is_a_finding_and_a_region_that_korc_cannot_set_is_a_note(story):
     entry = {"namespace": story.tenant, "allowedRoles": ["member"], "allowCatalogEntries": True}
     await story.admin.patch(kinds.CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
     ref = OrderRef(kind=kinds.KEYSTONE_CATALOG_ENTRY.kind, cluster="", namespace=story.tenant, name="zones")
@@ -158,13 +182,15 @@ async def test_catalog_entry_outside_its_region_or_sharing_its_type_is_reported(
     await story.serve(ref)
     story.keystone.add("Service", "theirs", type="dns")
     found = await story.audit(resync=True)
-    assert [each.problem for each in found.findings] == [Problem.SAME_TYPE, Problem.OUTSIDE_REGION]
+    assert [each.problem for each in found.findings] == [Problem.SAME_TYPE]
     assert found.resynced == ()
 
+    story.shared_types = "dns"
+    found = await story.audit()
+    assert (found.clean, [note.problem for note in found.notes]) == (True, [Problem.OUTSIDE_REGION])
     (endpoint,) = story.keystone.list("Endpoint", {})
     story.keystone.rows[endpoint].fields["regionID"] = "RegionOne"
-    story.shared_types = "dns"
-    assert await story.problems() == []
+    assert (await story.audit()).notes == ()
 
 
 @story_test
@@ -246,7 +272,7 @@ async def test_in_a_revoked_namespace_only_live_access_is_reported(story):
 
 
 @story_test
-async def test_ordered_role_of_a_group_is_reported_only_if_keystone_lacks_it(story):
+async def test_ordered_role_of_a_group_is_reported_only_if_it_is_renamed_or_keystone_lacks_it(story):
     group = story.keystone.add("Group", "developers", domainID=DOMAIN)
     entry = {"namespace": story.tenant, "allowedRoles": ["member"], "allowedGroups": [{"name": "developers"}]}
     await story.admin.patch(kinds.CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
@@ -255,6 +281,13 @@ async def test_ordered_role_of_a_group_is_reported_only_if_keystone_lacks_it(sto
     await story.serve(ref)
     (grant,) = story.keystone.list("RoleAssignment", {"groupID": group})
     assert await story.problems() == []
+
+    member = story.keystone.id_of("Role", "member")
+    for id_, orders in ((group, [ref]), (member, [ref, story.part("one", "role"), story.service])):
+        fields = story.keystone.rows[id_].fields
+        name, fields["name"] = fields["name"], "former"
+        assert await story.problems() == [(Problem.RENAMED, order.workflow_id) for order in orders]
+        fields["name"] = name
 
     story.keystone.remove(grant)
     found = await story.audit(resync=True)

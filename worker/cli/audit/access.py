@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
 from worker.cli.audit.keystone import Grant, KeystoneState
+from worker.cli.plane import login
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
@@ -31,7 +32,8 @@ def findings(
     mistaken = _mistaken_grants(plane, inventory, granted)
     yield from (_inherited(owned, grant, state) for grant, owned in mistaken.items())
     for grant in granted - ordered_grants(inventory.children) - mistaken.keys():
-        yield from _unordered_role(grant, own, state)
+        if grant.role_id not in state.accepted:
+            yield from _unordered_role(grant, own, state)
     yield from _unordered_logins(own["user"], inventory.children, state)
 
 
@@ -181,7 +183,7 @@ def _inherited(owned: Owned, grant: Grant, state: KeystoneState) -> AuditFinding
 def _unordered_role(
     grant: Grant, own: Mapping[str, Mapping[str, Owned]], state: KeystoneState
 ) -> Iterator[AuditFinding]:
-    """Reports a grant that no order has asked for, but only if its user or its project belongs to an order."""
+    """Reports a grant that no order has asked for, but only if an order has made its user or its project."""
     owned = own["user"].get(grant.actor_id) or own["project"].get(grant.scope_id)
     if owned is None or state.is_gone(grant.scope, grant.scope_id):  # Keystone may keep the row of a deleted project
         return
@@ -205,11 +207,12 @@ def _unordered_logins(
         for row in state.credentials.get(id_, ()):
             if row["id"] not in ordered:
                 text = f"{named} has the application credential {row['name']!r}"
-                remedy = f"With that user's login: openstack application credential delete {row['id']}"
-                yield owned.finding(Problem.UNORDERED, text, remedy)
+                # `openstack` deletes only the credentials of the user that is logged in.
+                url = f"{state.url}/users/{id_}/application_credentials/{row['id']}"
+                yield owned.finding(Problem.UNORDERED, text, login.curl("DELETE", url))
         for row in state.trusts.get(id_, ()):
             text = f"{named} has given the trust {row['id']} to user {state.name('user', row['trustee_user_id'])!r}"
             yield owned.finding(Problem.UNORDERED, text, f"openstack trust delete {row['id']}")
-        for credential in state.ec2.get(id_, ()):
-            text = f"{named} has the EC2 credential {credential}"
+        for type_, credential in state.keys.get(id_, ()):
+            text = f"{named} has the {type_.upper()} credential {credential}"
             yield owned.finding(Problem.UNORDERED, text, f"openstack credential delete {credential}")

@@ -6,7 +6,7 @@ Orders change during an audit. So a comparison with a finding is repeated, and o
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
@@ -14,7 +14,7 @@ from rich.console import Console
 
 from activities.clients.kube.clusters import Clusters
 from worker.cli import show
-from worker.cli.audit import compare, keystone, openbao, resync
+from worker.cli.audit import compare, imports, keystone, openbao, resync
 from worker.cli.audit.finding import Audited, AuditFinding, Compared, Problem
 from worker.cli.audit.inventory import Inventory, labelled_as, read_inventory
 from worker.cli.doctor import leftovers
@@ -25,7 +25,7 @@ from worker.cli.plane.config import AdminCloud
 from worker.cli.reach import Reach, cause
 from workflows.api import probed
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_GROUP, KORC_KEYSTONE_GROUP, KORC_ROLE
+from workflows.api.kinds import KORC_GROUP
 from workflows.declaration.kind import Registry
 from workflows.reconcile import gates
 
@@ -38,8 +38,16 @@ Results = dict[str, Compared]
 """The results by the comparison's name: `_CHILDREN`, `_OPENBAO`, or a plane's NAMESPACE/NAME for its Keystone."""
 
 
-async def run(reach: Reach, *, plane: str | None, os_cloud: str | None, with_resync: bool, output: str) -> int:
-    result = await audited(reach, plane, os_cloud, with_resync=with_resync)
+async def run(
+    reach: Reach,
+    *,
+    plane: str | None,
+    os_cloud: str | None,
+    with_resync: bool,
+    accepted_roles: Sequence[str] = (),
+    output: str,
+) -> int:
+    result = await audited(reach, plane, os_cloud, with_resync=with_resync, accepted_roles=accepted_roles)
     if output in show.DATA:
         show.data(result, output)
     else:
@@ -47,16 +55,24 @@ async def run(reach: Reach, *, plane: str | None, os_cloud: str | None, with_res
     return 0 if result.clean else 1
 
 
-async def audited(reach: Reach, plane: str | None, os_cloud: str | None, *, with_resync: bool = False) -> Audited:
+async def audited(
+    reach: Reach,
+    plane: str | None,
+    os_cloud: str | None,
+    *,
+    with_resync: bool = False,
+    accepted_roles: Sequence[str] = (),
+) -> Audited:
     """Compares Keystone and OpenBao with the orders, and returns the differences.
 
-    plane     NAME or NAMESPACE/NAME, and None for all
-    os_cloud  an admin's cloud in clouds.yaml, and None for each plane's own login
+    plane           NAME or NAMESPACE/NAME, and None for all
+    os_cloud        an admin's cloud in clouds.yaml, and None for each plane's own login
+    accepted_roles  the names of the roles that may be granted without an order
     """
     cloud = config.load(os_cloud) if os_cloud else None
     clusters = await reach.clusters()
     registry = Registry(*(workflow for workflow in reach.registry.workflows if workflow.kind.removal))
-    audit = _Audit(clusters, registry, plane, cloud, reach.settings.shared_types)
+    audit = _Audit(clusters, registry, plane, cloud, reach.settings.shared_types, accepted_roles)
     try:
         inventory, results = await audit.run()
     except NotDone:
@@ -76,11 +92,16 @@ async def audited(reach: Reach, plane: str | None, os_cloud: str | None, *, with
         clean=not (findings or errors),
         complete=not errors,
         orders=sum(order.control_plane in results for order in inventory.orders),
-        findings=tuple(sorted(findings, key=lambda finding: (not finding.order, finding.order, finding.text))),
+        findings=_by_order(findings),
+        notes=_by_order({note for result in results.values() for note in result.notes}),
         errors=tuple(errors),
         skipped=tuple(line for result in results.values() for line in result.skipped),
         resynced=tuple(resynced),
     )
+
+
+def _by_order(findings: Iterable[AuditFinding]) -> tuple[AuditFinding, ...]:
+    return tuple(sorted(findings, key=lambda finding: (not finding.order, finding.order, finding.text)))
 
 
 @dataclass(frozen=True)
@@ -92,6 +113,7 @@ class _Audit:
     plane: str | None
     cloud: AdminCloud | None
     shared_types: Collection[str]
+    accepted_roles: Collection[str]
 
     async def run(self) -> tuple[Inventory, Results]:
         """Compares once, and repeats the comparisons that had findings. Returns the latest inventory and the results.
@@ -160,7 +182,7 @@ class _Audit:
     async def _in_keystone(
         self, plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None
     ) -> Compared:
-        wanted = compare.wanted(plane, inventory, suspects)
+        wanted = compare.wanted(plane, inventory, suspects, self.accepted_roles)
         if self.cloud is None and gates.admin_credential(plane):
             if any(wanted.ids.values()):
                 raise NotDone("Keystone was not read, because the plane's login does not work: log in with --os-cloud")
@@ -175,7 +197,13 @@ class _Audit:
         else:
             async with stored.korcs_cloud(management, plane) as korcs:
                 state = await asyncio.to_thread(keystone.read, korcs, wanted, plane.keystone_id)
-        return Compared(list(compare.findings(plane, inventory, state, self.shared_types)), state.errors, state.skipped)
+        differences = list(compare.findings(plane, inventory, state, self.shared_types))
+        return Compared(
+            findings=[difference for difference in differences if not difference.is_note],
+            notes=[difference for difference in differences if difference.is_note],
+            errors=state.errors,
+            skipped=state.skipped,
+        )
 
 
 async def _run_all(comparisons: dict[str, Callable[[], Awaitable[Compared]]]) -> Results:
@@ -206,10 +234,8 @@ def _childless(inventory: Inventory, planes: list[ControlPlane], registry: Regis
     with_children = {
         owned.order.uid
         for owned in inventory.children
-        # The import of a role or a group grants nothing.
-        if owned.order
-        and owned.child.kind.group == KORC_GROUP
-        and owned.child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP)
+        # The import of a role, group or domain grants nothing.
+        if owned.order and owned.child.kind.group == KORC_GROUP and owned.child.kind not in imports.BY_NAME
     }
     for order in inventory.orders:
         if order.uid in with_children or order.control_plane not in keys or not inventory.is_serving(order):
@@ -224,10 +250,11 @@ def _childless(inventory: Inventory, planes: list[ControlPlane], registry: Regis
 
 
 def _print_report(out: Console, result: Audited) -> None:
-    """Prints two lines for each finding. They are not wrapped, so that they can be searched and copied."""
-    for finding in result.findings:
+    """Prints two lines for each note and finding. They are not wrapped, so that they can be searched and copied."""
+    for finding in (*result.notes, *result.findings):
+        label = "note" if finding.is_note else finding.problem.value
         text = f"{finding.order}: {finding.text}" if finding.order else finding.text
-        out.print(show.styled(f"{finding.problem.value}:", "bold"), show.styled(text))
+        out.print(show.styled(f"{label}:", "bold"), show.styled(text))
         out.print(show.styled(f"-> {finding.remedy}"))
     for order in result.resynced:
         out.print(show.styled(f"{order}: resync requested"))

@@ -1,4 +1,4 @@
-"""Compares one plane's children with what its Keystone holds. `access` compares roles and credentials.
+"""Compares one plane's children with what its Keystone holds. `access` and `imports` compare the rest.
 
 Only the orders' own resources count, with projects that have our tag, resources with an interim name, and services of
 an ordered type. Everything else in a shared Keystone is foreign.
@@ -11,15 +11,14 @@ from shlex import quote
 
 from os_service_types import ServiceTypes
 
-from worker.cli.audit import access
+from worker.cli.audit import access, imports
 from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
 from worker.cli.audit.keystone import NOUNS, KeystoneState, ToRead
-from worker.cli.audit.lists import Row
+from worker.cli.plane.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.keystone import adoption, korc
-from workflows.registry import REGISTRY
 
 _NOUN_OF = {
     kinds.KORC_PROJECT: "project",
@@ -48,7 +47,9 @@ def resources(children: Sequence[Owned]) -> Resources:
     return by_noun
 
 
-def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None = None) -> ToRead:
+def wanted(
+    plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None, accepted_roles: Collection[str]
+) -> ToRead:
     """Returns what has to be read from the plane's Keystone.
 
     suspects  in the second pass, the workflow ids with a finding. Only their users' groups and credentials are read
@@ -59,50 +60,52 @@ def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] 
     if suspects is not None:
         users &= access.users_of([owned for owned in children if owned.ref.workflow_id in suspects], children)
     ids = {noun: set(by_id) for noun, by_id in own.items()}
-    ids["project"] |= {owned.child.status.id for owned in _imported_projects(children)}
-    return ToRead(ids=ids, grants=access.ordered_grants(inventory.children), users=users)
+    imported = {owned.child.status.id for owned in imports.projects(children)}
+    ids["project"] |= imported
+    return ToRead(
+        ids=ids,
+        existing=imported - own["project"].keys(),
+        named={(noun, owned.child.status.id) for noun, owned in imports.by_name(children)},
+        grants=access.ordered_grants(inventory.children),
+        users=users,
+        accepted_roles=accepted_roles,
+    )
 
 
 def findings(
     plane: ControlPlane, inventory: Inventory, state: KeystoneState, shared_types: Collection[str] = ()
 ) -> Iterator[AuditFinding]:
-    """Yields each difference between the plane's orders and its Keystone.
+    """Yields each difference between the plane's orders and its Keystone, as a finding or a note.
 
     shared_types  the service types that a catalog entry may share with others
     """
     children = inventory.of_plane(plane)
     own = resources(children)
     of_all_planes = resources(inventory.children)
-    if_missing = _ELSEWHERE if _lacks_everything(own, state) else _ORDER_AGAIN
     needed = [(noun, owned) for noun, by_id in own.items() for owned in by_id.values()]
-    needed += [("project", owned) for owned in _imported_projects(children)]
+    needed += [("project", owned) for owned in imports.projects(children)]
+    if_missing = _ELSEWHERE if _lacks_everything(needed, state) else _ORDER_AGAIN
     for noun, owned in needed:
         row = state.rows[noun].get(owned.child.status.id)
         if row is None:
             yield from _missing(noun, owned, state, if_missing)
             continue
         yield from _enabled_or_not(noun, owned, row, inventory)
-        yield from _changed(noun, owned, row)
+        if imports.is_existing_project(owned):
+            yield from imports.moved_project(plane, owned, row, state)
+        else:
+            yield from _changed(noun, owned, row)
+    yield from imports.renamed(children, state)
     yield from access.findings(plane, inventory, own, state)
     yield from _endpoints(plane, own, of_all_planes, state)
     yield from _services_of_the_same_type(own, of_all_planes, state, shared_types)
     yield from _leftovers(of_all_planes, state)
+    yield from _projects_without_order(inventory, of_all_planes, state)
 
 
-def _imported_projects(children: Sequence[Owned]) -> Iterator[Owned]:
-    """Yields the imports of existing projects that KeystoneServices log in to. Such a project only has to exist."""
-    for owned in children:
-        child = owned.child
-        if child.kind != kinds.KORC_PROJECT or not child.spec.get("import") or not child.status.id:
-            continue
-        prefix = REGISTRY[owned.ref.kind].marks(owned.ref, "").prefix
-        if owned.ref.kind == kinds.KEYSTONE_SERVICE.kind and child.metadata.name == f"{prefix}project":  # not a probe
-            yield owned
-
-
-def _lacks_everything(own: Resources, state: KeystoneState) -> bool:
+def _lacks_everything(needed: Sequence[tuple[str, Owned]], state: KeystoneState) -> bool:
     """True if Keystone has none of the plane's resources. That suggests that the wrong Keystone was read."""
-    return not any(id_ in state.rows[noun] for noun, by_id in own.items() for id_ in by_id)
+    return not any(owned.child.status.id in state.rows[noun] for noun, owned in needed)
 
 
 def _named(noun: str, owned: Owned) -> str:
@@ -126,6 +129,8 @@ def _on_child(verb: str, owned: Owned) -> str:
 
 def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
     text = f"{_named(noun, owned)} is not in Keystone"
+    if imports.is_existing_project(owned):
+        if_missing += " Another project of that name needs a new consent."
     if noun != "endpoint":
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
     elif owned.child.status.resource.get("serviceID") in state.rows["service"]:  # a missing service is one finding
@@ -181,8 +186,10 @@ def _endpoints(
             place = f"is in the region {region!r}" if region else "has no region"
             text = f"{_named('endpoint', endpoint)} {place}, so clients that name {plane.region!r} do not find it"
             remedy = f"openstack endpoint set --region {quote(plane.region)} {id_}"
-            declares_region = "regionRef" in _declared(endpoint)  # K-ORC 2.6 cannot set one
-            yield endpoint.finding(Problem.OUTSIDE_REGION, text, remedy, confirmable=declares_region)
+            if "regionRef" in _declared(endpoint):
+                yield endpoint.finding(Problem.OUTSIDE_REGION, text, remedy, confirmable=True)
+            else:  # K-ORC 2.6 cannot set a region
+                yield endpoint.note(Problem.OUTSIDE_REGION, text, remedy)
         # An administrator's endpoints for other regions are a usual layout.
         if service and id_ not in of_all_planes["endpoint"] and region in (None, plane.region):
             text = f"service {adoption.name_of(service.child)!r} has the {row['interface']} endpoint {row['url']!r}"
@@ -218,14 +225,30 @@ def _services_of_the_same_type(
 
 
 def _leftovers(of_all_planes: Resources, state: KeystoneState) -> Iterator[AuditFinding]:
-    """Reports resources that have the product's tag or interim name, and no order."""
-    for noun in ("project", "user", "service"):
+    """Reports users and services that have an interim name, and no order."""
+    for noun in ("user", "service"):
         for id_, row in state.rows[noun].items():
             name = row.get("name") or ""
-            is_ours = name.startswith(adoption.INTERIM) or any(map(adoption.is_tag, row.get("tags") or ()))
-            if is_ours and id_ not in of_all_planes[noun]:
+            if name.startswith(adoption.INTERIM) and id_ not in of_all_planes[noun]:
                 yield AuditFinding(
                     problem=Problem.LEFT_OVER,
                     text=f"{noun} {name!r} ({id_}) was made for an order that no longer has it",
                     remedy=f"Unless it belongs to another management cluster: openstack {noun} delete {id_}",
                 )
+
+
+def _projects_without_order(
+    inventory: Inventory, of_all_planes: Resources, state: KeystoneState
+) -> Iterator[AuditFinding]:
+    """Yields a note for each project with an order's tag that no order manages or imports. It may be retained."""
+    used = of_all_planes["project"].keys() | {owned.child.status.id for owned in imports.projects(inventory.children)}
+    for id_, row in state.rows["project"].items():
+        tags = [tag for tag in row.get("tags") or () if adoption.is_tag(tag)]
+        if not tags or id_ in used:
+            continue
+        remedy = (
+            "To order it again, see docs/how-to/existing-projects.md. If no order is to have it again:"
+            f" openstack project set --remove-tag {quote(tags[0])} {id_}"
+        )
+        text = f"project {row['name']!r} ({id_}) was made for an order, and no order uses it now"
+        yield AuditFinding(problem=Problem.NO_ORDER, text=text, remedy=remedy, is_note=True)

@@ -21,6 +21,7 @@ class Problem(Enum):
     UNORDERED = "granted without an order"
     INHERITED = "inherited"
     NOT_REVOKED = "not revoked"
+    NO_ORDER = "no order"
 
 
 class AuditFinding(Model):
@@ -28,6 +29,7 @@ class AuditFinding(Model):
 
     order        a workflow id, and empty if no order has the resource
     confirmable  a resync of the order would detect the difference too, and report it in the status
+    is_note      it may be intended, or the product cannot prevent it. A note does not make the audit fail
     """
 
     problem: Problem
@@ -35,6 +37,7 @@ class AuditFinding(Model):
     text: str
     remedy: str
     confirmable: bool = Field(False, exclude=True)
+    is_note: bool = Field(False, exclude=True)
 
 
 @dataclass
@@ -44,6 +47,7 @@ class Compared:
     findings: list[AuditFinding] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
+    notes: list[AuditFinding] = field(default_factory=list)
 
 
 class Audited(Model):
@@ -51,6 +55,7 @@ class Audited(Model):
 
     clean     there is no finding and no error
     complete  there is no error
+    notes     differences that do not count as findings
     errors    what could not be read or requested, with the cause
     skipped   what the given logins cannot read
     resynced  the orders whose resync was requested
@@ -60,6 +65,7 @@ class Audited(Model):
     complete: bool
     orders: int
     findings: tuple[AuditFinding, ...] = ()
+    notes: tuple[AuditFinding, ...] = ()
     errors: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
     resynced: tuple[str, ...] = ()

@@ -40,6 +40,7 @@ _RESOURCES = (
     kinds.KORC_ENDPOINT,
     kinds.KORC_ROLE,
     kinds.KORC_KEYSTONE_GROUP,
+    kinds.KORC_DOMAIN,
     kinds.KORC_ROLE_ASSIGNMENT,
     kinds.KORC_APPLICATION_CREDENTIAL,
     kinds.PUSH_SECRET,
@@ -57,6 +58,9 @@ class Owned(NamedTuple):
         return AuditFinding(
             problem=problem, order=self.ref.workflow_id, text=text, remedy=remedy, confirmable=confirmable
         )
+
+    def note(self, problem: Problem, text: str, remedy: str) -> AuditFinding:
+        return AuditFinding(problem=problem, order=self.ref.workflow_id, text=text, remedy=remedy, is_note=True)
 
 
 @dataclass(frozen=True)

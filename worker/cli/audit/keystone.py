@@ -6,7 +6,6 @@ names a deleted project. The few names that a finding needs are read one by one.
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -15,12 +14,15 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import NamedTuple
 
-from worker.cli.audit.lists import Cut, Failed, Lists, Row, for_each
 from worker.cli.errors import NotDone
 from worker.cli.plane import login
 from worker.cli.plane.config import AdminCloud
+from worker.cli.plane.lists import Cut, Failed, Lists, Row, for_each
+from workflows.reconcile.naming import keystone_name_key
 
 NOUNS = ("project", "user", "service", "endpoint")
+_LOGIN_TYPES = ("ec2", "totp")
+"""The types of Keystone's `credentials` with which a user can log in without its password."""
 _SECONDS = 120
 """For one request. All role assignments come in one response."""
 
@@ -51,38 +53,48 @@ class Grant(NamedTuple):
 class ToRead:
     """What to read from Keystone: the resources, grants and users that belong to orders.
 
-    ids     the ids of the orders' resources, by noun, such as "project"
-    grants  the role assignments that orders have asked for
-    users   the ids of the users whose groups and credentials are read
+    ids             the ids of the orders' resources, by noun, such as "project"
+    existing        the ids of those projects that orders only use
+    named           the nouns and ids of the roles, groups and domains that orders have found by name
+    grants          the role assignments that orders have asked for
+    users           the ids of the users whose groups and credentials are read
+    accepted_roles  the names of the roles that may be granted without an order
     """
 
     ids: Mapping[str, Collection[str]]
+    existing: Collection[str]
+    named: Collection[tuple[str, str]]
     grants: Collection[Grant]
     users: Collection[str]
+    accepted_roles: Collection[str]
 
 
 @dataclass
 class KeystoneState:
     """What was read from Keystone.
 
+    url          Keystone's address
     rows         by noun and id. Every ordered resource that exists is among them, even if a list was cut
     grants       all role assignments
-    names        by noun and id, for the orders' grants that are missing or not ordered; None if it is gone
+    accepted     the ids of the roles that may be granted without an order
+    names        by noun and id, for whatever the comparison needs beyond `rows`; None if it is gone
     groups       by the id of an ordered user
     credentials  its application credentials, likewise. A user is absent if they were not read
     trusts       the trusts that it has given, likewise
-    ec2          the ids of its EC2 credentials, likewise
+    keys         the type and id of its EC2 and TOTP credentials, likewise
     errors       what could not be read
     skipped      what the login is not able to read
     """
 
+    url: str
     rows: Mapping[str, Mapping[str, Row]]
     grants: list[Row]
+    accepted: Collection[str] = ()
     names: Mapping[tuple[str, str], str | None] = field(default_factory=dict)
     groups: Mapping[str, list[Row]] = field(default_factory=dict)
     credentials: Mapping[str, list[Row]] = field(default_factory=dict)
     trusts: Mapping[str, list[Row]] = field(default_factory=dict)
-    ec2: Mapping[str, list[str]] = field(default_factory=dict)
+    keys: Mapping[str, list[tuple[str, str]]] = field(default_factory=dict)
     errors: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
 
@@ -121,10 +133,11 @@ def read_state(lists: Lists, wanted: ToRead, *, has_password: bool) -> KeystoneS
     """Reads Keystone. Raises Failed if resources or role assignments cannot be listed, and records other failures."""
     errors: list[str] = []
     rows = {noun: _rows(lists, noun, wanted, errors) for noun in NOUNS}
-    state = KeystoneState(rows=rows, grants=lists.all("/role_assignments"), errors=errors)
+    state = KeystoneState(url=lists.url, rows=rows, grants=lists.all("/role_assignments"), errors=errors)
     grants = [Grant.of(row) for row in state.grants]
-    with _noting(state, "the names in role assignments"):
-        state.names = _names(lists, grants, wanted, rows)
+    state.accepted = _role_ids(lists, wanted.accepted_roles, state.skipped)
+    with _noting(state, "the names of roles, groups and domains"):
+        state.names = _names(lists, grants, wanted, state)
 
     users = sorted(id_ for id_ in wanted.users if id_ in rows["user"])
     if not users:
@@ -136,8 +149,8 @@ def read_state(lists: Lists, wanted: ToRead, *, has_password: bool) -> KeystoneS
         state.credentials = for_each(users, partial(lists.below, "user", collection="application_credentials"))
     with _noting(state, "trusts", needs_password=not has_password):
         state.trusts = _trusts(lists)
-    with _noting(state, "EC2 credentials", needs_password=not has_password):
-        state.ec2 = _ec2_credentials(lists, users)
+    with _noting(state, "EC2 and TOTP credentials", needs_password=not has_password):
+        state.keys = _keys(lists, users)
     return state
 
 
@@ -176,32 +189,49 @@ def _listed(lists: Lists, noun: str, errors: list[str], **filters: str) -> dict[
         rows = lists.all(f"/{noun}s", **filters)
     except Cut as cut:
         rows = cut.rows
-        in_ldap = noun == "user" and not any(_is_in_database(row["id"]) for row in rows)
+        in_ldap = noun == "user" and not any(login.is_in_database(row["id"]) for row in rows)
         if not in_ldap:  # no order makes a user there
             errors.append(str(cut))
     return {row["id"]: row for row in rows}
 
 
-def _is_in_database(id_: str) -> bool:
-    """True if the id is one that Keystone's SQL backend gives. A user or group in LDAP has another form of id."""
-    return re.fullmatch("[0-9a-f]{32}", id_) is not None
+def _role_ids(lists: Lists, names: Collection[str], skipped: list[str]) -> set[str]:
+    """Returns the ids of the roles. A domain's own role of such a name is not among them, because it may imply any."""
+    ids = set()
+    for name in names:
+        found = {row["id"] for row in lists.all("/roles", name=name) if row["name"].lower() == name.lower()}
+        if not found:
+            skipped.append(f"--accept-role has no effect for {name!r}, because Keystone has no such role")
+        ids |= found
+    return ids
+
+
+def _may_be_reported(grant: Grant, wanted: ToRead, state: KeystoneState) -> bool:
+    """True if a finding may mention this grant, which is either missing in Keystone or not ordered."""
+    if grant.actor_id in wanted.ids["user"]:
+        return True
+    if grant.scope_id not in wanted.ids["project"]:
+        return False
+    if grant in wanted.grants or grant.inherited:
+        return True
+    return grant.scope_id not in wanted.existing and grant.role_id not in state.accepted
 
 
 def _names(
-    lists: Lists, grants: Collection[Grant], wanted: ToRead, rows: Mapping[str, Mapping[str, Row]]
+    lists: Lists, grants: Collection[Grant], wanted: ToRead, state: KeystoneState
 ) -> dict[tuple[str, str], str | None]:
-    """Returns the names of the roles, actors and scopes that findings about grants will mention, by noun and id.
-
-    Those grants concern an ordered user or project, and are either missing in Keystone or not ordered. A name is None
-    if its resource does not exist.
-    """
-    unknown = defaultdict[str, set[str]](set)
+    """Returns the names that the comparison checks or mentions, by noun and id. None if a resource does not exist."""
+    needed = set(wanted.named)
+    projects = state.rows["project"]
+    needed |= {("domain", projects[id_]["domain_id"]) for id_ in wanted.existing if id_ in projects}
     for grant in set(grants).symmetric_difference(wanted.grants):
-        if grant.actor_id not in wanted.ids["user"] and grant.scope_id not in wanted.ids["project"]:
-            continue
-        for noun, id_ in (("role", grant.role_id), (grant.actor, grant.actor_id), (grant.scope, grant.scope_id)):
-            if noun != "system" and id_ not in rows.get(noun, ()):
-                unknown[noun].add(id_)
+        if _may_be_reported(grant, wanted, state):
+            needed |= {("role", grant.role_id), (grant.actor, grant.actor_id), (grant.scope, grant.scope_id)}
+
+    unknown = defaultdict[str, set[str]](set)
+    for noun, id_ in needed:
+        if noun != "system" and id_ not in state.rows.get(noun, ()):
+            unknown[noun].add(id_)
     return {
         (noun, id_): row["name"] if row else None
         for noun, ids in unknown.items()
@@ -218,7 +248,7 @@ def _groups(lists: Lists, users: Sequence[str], grants: Sequence[Grant]) -> dict
         groups = {row["id"]: row for row in lists.all("/groups")}
         # With domain-specific drivers, the list lacks the groups of other domains. Those with a role are known anyway.
         ids = groups.keys() | {grant.actor_id for grant in grants if grant.actor == "group"}
-        ids = set(filter(_is_in_database, ids))  # a group in LDAP has only members in LDAP
+        ids = set(filter(login.is_in_database, ids))  # a group in LDAP has only members in LDAP
         if len(ids) < len(users):
             return _by_members(lists, ids, groups)
     except Cut:
@@ -246,16 +276,18 @@ def _trusts(lists: Lists) -> dict[str, list[Row]]:
     return by_user
 
 
-def _ec2_credentials(lists: Lists, users: Sequence[str]) -> dict[str, list[str]]:
-    """Returns the ids of the EC2 credentials by user. The responses also have the secrets, which are dropped."""
+def _keys(lists: Lists, users: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
+    """Returns type and id of EC2 and TOTP credentials by user. The secrets in the responses are dropped."""
     # A login that may not read them gets an empty list of all credentials, but a 403 for this one.
     lists.all(f"/users/{users[0]}/credentials/OS-EC2", key="credentials")
     try:
-        rows = lists.all("/credentials", type="ec2")
+        rows = lists.all("/credentials")
     except Cut:
-        of_users = for_each(users, lambda id_: lists.all("/credentials", type="ec2", user_id=id_))
+        of_users = for_each(users, lambda id_: lists.all("/credentials", user_id=id_))
         rows = [row for listed in of_users.values() for row in listed]
-    by_user = defaultdict[str, list[str]](list)
+    by_user = defaultdict[str, list[tuple[str, str]]](list)
     for row in rows:
-        by_user[row["user_id"]].append(row["id"])
+        type_ = keystone_name_key(row["type"])  # a login finds its credential by the database's loose comparison
+        if type_ in _LOGIN_TYPES:
+            by_user[row["user_id"]].append((type_, row["id"]))
     return by_user

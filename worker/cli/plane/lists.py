@@ -46,7 +46,7 @@ class Lists:
 
     def __init__(self, session: Session, url: str) -> None:
         self._session = session
-        self._url = url
+        self.url = url
 
     def one(self, noun: str, id_: str) -> Row | None:
         """Returns one project, user or other resource by its id. None if it does not exist."""
@@ -98,7 +98,7 @@ class Lists:
     def _get(self, path: str, query: dict[str, str], key: str) -> Row:
         try:
             # The retry is for a kept connection that the server has closed.
-            response = self._session.get(self._url + path, params=query, raise_exc=False, log=False, connect_retries=1)
+            response = self._session.get(self.url + path, params=query, raise_exc=False, log=False, connect_retries=1)
         except ClientException as error:
             raise Failed(f"GET {path} failed: {error}") from None
         if response.status_code != 200:

@@ -1,0 +1,83 @@
+"""Compares what orders use and do not make: existing projects, roles, groups and domains.
+
+A plane consents to names, and K-ORC keeps the id that it has once found. After a rename, an order would therefore go on
+with a role, group or project that the plane does not list.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from shlex import quote
+
+from worker.cli.audit.finding import AuditFinding, Problem
+from worker.cli.audit.inventory import Owned
+from worker.cli.audit.keystone import KeystoneState
+from worker.cli.plane.lists import Row
+from workflows.api import kinds
+from workflows.api.controlplane import ControlPlane
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
+from workflows.keystone import korc
+from workflows.reconcile.naming import keystone_name_key
+from workflows.registry import REGISTRY
+
+BY_NAME = {kinds.KORC_ROLE: "role", kinds.KORC_KEYSTONE_GROUP: "group", kinds.KORC_DOMAIN: "domain"}
+"""The kinds of children that search for a name, each with its noun."""
+
+
+def projects(children: Sequence[Owned]) -> Iterator[Owned]:
+    """Yields the imports of the existing projects that KeystoneProjects and KeystoneServices use."""
+    for owned in children:
+        child = owned.child
+        if child.kind != kinds.KORC_PROJECT or not child.spec.get("import") or not child.status.id:
+            continue
+        prefix = REGISTRY[owned.ref.kind].marks(owned.ref, "").prefix
+        if child.metadata.name == f"{prefix}project":  # not a probe
+            yield owned
+
+
+def is_existing_project(owned: Owned) -> bool:
+    """True for the child by which a KeystoneProject uses an existing project."""
+    return owned.ref.kind == kinds.KEYSTONE_PROJECT.kind and bool(owned.child.spec.get("import"))
+
+
+def by_name(children: Sequence[Owned]) -> Iterator[tuple[str, Owned]]:
+    """Yields each import of a role, group or domain that has found its name, with the noun."""
+    for owned in children:
+        if owned.child.kind in BY_NAME and owned.child.status.id and korc.import_filter(owned.child).get("name"):
+            yield BY_NAME[owned.child.kind], owned
+
+
+def renamed(children: Sequence[Owned], state: KeystoneState) -> Iterator[AuditFinding]:
+    """Reports each role, group and domain that no longer has the name by which an order has found it."""
+    for noun, owned in by_name(children):
+        id_ = owned.child.status.id
+        ordered = korc.import_filter(owned.child)["name"]
+        actual = state.names.get((noun, id_))
+        # A deleted one is reported as a missing grant.
+        if actual is None or keystone_name_key(actual) == keystone_name_key(ordered):
+            continue
+        text = f"{noun} {ordered!r} ({id_}) has the name {actual!r}"
+        remedy = (
+            "If that is intended, delete the order, and create it again with the name that you mean. Otherwise:"
+            f" openstack {noun} set --name {quote(ordered)} {id_}"
+        )
+        yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
+
+
+def moved_project(plane: ControlPlane, owned: Owned, row: Row, state: KeystoneState) -> Iterator[AuditFinding]:
+    """Reports an existing project whose name, or whose domain's name, differs from its order's."""
+    if owned.order is None:
+        return
+    spec = KeystoneProjectSpec.model_validate(owned.order.spec)
+    name = spec.effective_name(owned.ref.name)
+    domain = spec.effective_domain(plane.admin_domain)
+    actual_domain = state.names.get(("domain", row["domain_id"])) or domain  # a failed read is an error already
+    if (row["name"], actual_domain) == (name, domain):
+        return
+    text = f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain {actual_domain!r}"
+    remedy = "To accept that, see docs/how-to/existing-projects.md#accept-a-rename. Otherwise: "
+    if row["name"] != name:
+        remedy += f"openstack project set --name {quote(name)} {row['id']}"
+    else:
+        remedy += f"openstack domain set --name {quote(domain)} {row['domain_id']}"
+    yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
