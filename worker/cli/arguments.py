@@ -86,18 +86,30 @@ class GroupName(NamedTuple):
         return self.name
 
 
+class ProjectName(NamedTuple):
+    """An existing project in Keystone. An empty `domain` is the plane's, and an empty `id` is not known yet."""
+
+    name: str
+    domain: str = ""
+    id: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name!r} of domain {self.domain!r}"
+
+
 class Assignment(NamedTuple):
-    """A namespace that may order, and the roles and groups that its orders may name."""
+    """A namespace that may order, and the roles, groups and existing projects that its orders may name."""
 
     namespace: str
     cluster: str
     roles: tuple[str, ...]
     groups: tuple[GroupName, ...] = ()
+    projects: tuple[ProjectName, ...] = ()
 
     @property
     def has_parts(self) -> bool:
-        """True if it names roles or groups. `plane unassign` then removes only those, and not the namespace."""
-        return bool(self.roles or self.groups)
+        """True if it names roles, groups or projects. `plane unassign` then removes those, and not the namespace."""
+        return bool(self.roles or self.groups or self.projects)
 
 
 class Goal(NamedTuple):
@@ -276,6 +288,19 @@ def group_name(text: str) -> GroupName:
     if not name.strip():
         raise click.BadParameter(f"{text!r} is not NAME or NAME@DOMAIN, as in developers@corp.")
     return GroupName(name.strip(), domain.strip())
+
+
+def keystone_name(text: str) -> str:
+    """Validates the name of a project or domain. An empty one, as from an unset variable, must not mean "none"."""
+    if not 0 < len(text.strip()) <= 64:
+        raise click.BadParameter(f"{text!r} is not a name of 1 to 64 characters.")
+    return text.strip()
+
+
+def project_id(text: str) -> str:
+    if not re.fullmatch("[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}", text):
+        raise click.BadParameter(f"{text!r} is not a UUID in lower case. K-ORC can use no other id.")
+    return text
 
 
 def duration(text: str) -> float:

@@ -91,8 +91,36 @@ async def test_assign_and_unassign_replace_and_remove_groups_like_roles(world: W
     assert Consents.of(await live(world)).entries == [{**entry, "allowedGroups": [from_sso]}]
 
 
-async def test_assign_fails_with_a_hint_if_the_crd_prunes_allowed_groups(
-    world: World, monkeypatch: pytest.MonkeyPatch
+async def test_projects_are_added_renamed_and_removed_one_at_a_time(world: World) -> None:
+    await world.plane(namespaceAssignments=[{"namespace": "books"}])
+    first, second = "1" * 32, "2" * 32
+
+    async def allowed() -> list[tuple[str, ...]]:
+        listed = Consents.of(await live(world)).entries[0]["allowedProjects"]
+        return [(project["name"], project["domainName"], project["id"]) for project in listed]
+
+    printed = await edit(world, "assign", "books --project books")
+    assert (printed.code, "give its --project-id" in printed.err) == (1, True)
+    assert (await edit(world, "assign", f"books --project Admin --project-id {first}")).code == 2
+
+    await edit(world, "assign", f"books --project books --project-domain corp --project-id {first}")
+    await edit(world, "assign", f"books=member --project books --project-id {second}")
+    printed = await edit(world, "assign", f"books --project library --project-domain corp --project-id {first} -o json")
+    assert printed.json["changes"][0]["removedProjects"] == []
+    assert await allowed() == [("books", "Default", second), ("library", "corp", first)]
+
+    printed = await edit(world, "assign", f"maps --project books --project-id {second}")
+    assert "books may use the project 'books' of domain 'Default' too" in printed.err
+    printed = await edit(world, "unassign", "books --project books -o json")
+    assert (printed.json["changes"][0]["removedProjects"], "frozen" in printed.err) == ([second], True)
+    assert await allowed() == [("library", "corp", first)]
+
+
+@pytest.mark.parametrize(
+    ("option", "field"), [("--group a", "allowedGroups"), (f"--project a --project-id {'1' * 32}", "allowedProjects")]
+)
+async def test_assign_fails_with_a_hint_if_the_crd_prunes_a_field(
+    world: World, monkeypatch: pytest.MonkeyPatch, option: str, field: str
 ) -> None:
     await world.plane(namespaceAssignments=[{"namespace": "books"}])
     patch = Cluster.patch
@@ -102,8 +130,8 @@ async def test_assign_fails_with_a_hint_if_the_crd_prunes_allowed_groups(
         return await patch(self, kind, namespace, name, {**body, "spec": spec}, **options)
 
     monkeypatch.setattr(Cluster, "patch", pruning)
-    printed = await edit(world, "assign", "books --group developers")
-    assert (printed.code, "drops allowedGroups. CobaltCore's" in printed.err) == (1, True)
+    printed = await edit(world, "assign", f"books {option}")
+    assert (printed.code, f"drops {field}. CobaltCore's" in printed.err) == (1, True)
 
 
 async def test_assign_keeps_a_concurrent_edit_of_the_plane(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

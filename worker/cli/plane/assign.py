@@ -9,19 +9,22 @@ from __future__ import annotations
 import asyncio
 import random
 import re
-from collections.abc import Awaitable, Callable, Sequence
-from contextlib import closing, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
+
+from keystoneauth1.session import Session
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import show
-from worker.cli.arguments import Assignment
+from worker.cli.arguments import Assignment, ProjectName
 from worker.cli.errors import NotDone, complain, plain
-from worker.cli.plane import login, roles, stored
+from worker.cli.plane import login, projects, roles, stored
 from worker.cli.plane.consents import Change, Consents, Effect
-from worker.cli.plane.names import some
+from worker.cli.plane.lists import Failed, Lists
+from worker.cli.plane.names import place, some
 from worker.cli.reach import Reach, cause, settings
 from worker.settings import BadSettings
 from workflows.api import probed
@@ -33,10 +36,8 @@ _ATTEMPTS = 30
 _KEYSTONE_SECONDS = 5
 _TOO_MANY = re.compile(r"(namespaceAssignments|allowedNamespaces): Too many: \d+: must have at most (\d+) item")
 _COBALTCORES_LIMIT = 32
-_NO_GROUPS = (
-    "no group can be allowed, because the cluster's definition of ControlPlane drops allowedGroups. CobaltCore's"
-    " definition lacks that field; that of c5c3-orders has it"
-)
+_OUR_FIELDS = {"allowedGroups": "group", "allowedProjects": "project"}
+"""The fields of an entry that CobaltCore's definition lacks, each with the noun for its items."""
 _REVOKE = "To end the access, see docs/how-to/take-access-away.md"
 _TOOLS = {
     "Flux": ("kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name", "kustomize-controller"),
@@ -107,14 +108,20 @@ async def assign(
     catalog_entries: bool | None,
     any_role: bool,
 ) -> tuple[Edited, list[str]]:
+    before = ControlPlane.model_validate(await _read(target))
+    if not any_role:
+        await _check_roles(target.management, before, entries)
+    named = list(dict.fromkeys(project for entry in entries for project in entry.projects))
+    found = dict(zip(named, await _find_projects(target.management, before, named), strict=True))
+    complete = [entry._replace(projects=tuple(found[project] for project in entry.projects)) for entry in entries]
+
     def edit(consents: Consents) -> None:
-        consents.assign(entries, catalog_entries)
+        consents.assign(complete, catalog_entries, ids_given=all(project.id for project in named))
         consents.allow_services(allow_services)
 
-    if not any_role:
-        await _check_roles(target.management, ControlPlane.model_validate(await _read(target)), entries)
     edited, plane = await _write(target, edit)
-    return edited, [*await _missing_places(target, edited), *_consequences(edited), *_tool_warning(edited, plane)]
+    notes = [*await _missing_places(target, edited), *_shared_projects(Consents.of(plane), complete)]
+    return edited, [*notes, *_consequences(edited), *_tool_warning(edited, plane)]
 
 
 async def unassign(
@@ -157,9 +164,13 @@ async def _write(target: _Target, edit: Callable[[Consents], None]) -> tuple[Edi
                 # The pause is random, so that commands that have collided do not collide again.
                 await asyncio.sleep(random.uniform(0, 0.05 * (attempt + 1)))
                 continue
-        if consents.has_groups and not Consents.of(plane).has_groups:
-            rest = "" if target.dry_run else " Any other change was stored."
-            raise NotDone(f"{_NO_GROUPS}.{rest}")
+        for field, noun in _OUR_FIELDS.items():
+            if consents.uses(field) and not Consents.of(plane).uses(field):
+                rest = "" if target.dry_run else " Any other change was stored."
+                raise NotDone(
+                    f"no {noun} can be allowed, because the cluster's definition of ControlPlane drops {field}."
+                    f" CobaltCore's definition lacks that field; that of this release of c5c3-orders has it.{rest}"
+                )
         if Consents.of(plane) != consents:
             raise NotDone(f"the cluster has not stored the change of {key}: its definition may lack the field")
         edited = Edited(plane=key, changed=bool(spec), dry_run=target.dry_run, changes=tuple(consents.changes))
@@ -197,18 +208,56 @@ async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequen
     if not new:
         return
     try:
-        # A login that is not ready may be refused, and another attempt could lock the admin out.
-        record = await stored.record_of(management, plane) if plane.admin_credential_ready else None
-        if record is None:
+        if await stored.record_of(management, plane) is None:
             raise NotDone("the plane has no login that c5c3-orders has probed")
-        async with stored.korcs_cloud(management, probed.as_probed(plane, record)) as cloud:
-            session, _ = await asyncio.to_thread(login.connect, cloud, _KEYSTONE_SECONDS)
-            with closing(session.session):
-                await asyncio.to_thread(roles.refuse_unknown, session, cloud.auth_url, new)
+        async with _keystone(management, plane) as (session, url):
+            await asyncio.to_thread(roles.refuse_unknown, session, url, new)
     except roles.UnknownRole:
         raise
     except (NotDone, ClusterError) as error:
         complain(f"warning: the roles were not looked up in Keystone: {error}")
+
+
+async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequence[ProjectName]) -> list[ProjectName]:
+    """Returns each project with its domain and id, or raises NotDone. Without Keystone, a given id is taken."""
+    if not named:
+        return []
+    wanted = [project._replace(domain=project.domain or plane.admin_domain) for project in named]
+    projects.refuse_reserved(plane, wanted)
+    try:
+        async with _keystone(management, plane) as (session, url):
+            return [await asyncio.to_thread(projects.find, Lists(session, url), project) for project in wanted]
+    except projects.UnknownProject:
+        raise
+    except (NotDone, ClusterError, Failed) as error:
+        if not all(project.id for project in wanted):
+            raise NotDone(f"the project cannot be looked up in Keystone, so give its --project-id: {error}") from None
+        complain(f"warning: the project's id was not checked in Keystone: {error}")
+        return wanted
+
+
+@asynccontextmanager
+async def _keystone(management: Cluster, plane: ControlPlane) -> AsyncIterator[tuple[Session, str]]:
+    """Logs in as K-ORC does for the plane. Yields the session and Keystone's address."""
+    if not plane.admin_credential_ready:
+        # Keystone may be refusing the login, and another attempt could lock the admin out.
+        raise NotDone("the plane's login is not ready")
+    if record := await stored.record_of(management, plane):
+        plane = probed.as_probed(plane, record)
+    async with stored.korcs_cloud(management, plane) as cloud:
+        session, _ = await asyncio.to_thread(login.connect, cloud, _KEYSTONE_SECONDS)
+        with closing(session.session):
+            yield session, cloud.auth_url
+
+
+def _shared_projects(consents: Consents, entries: Sequence[Assignment]) -> list[str]:
+    """Warns about each of the entries' projects that a further namespace may use."""
+    named = {place(entry.namespace, entry.cluster) for entry in entries}
+    warnings = []
+    for project in dict.fromkeys(project for entry in entries for project in entry.projects):
+        if others := [other for other in consents.allowed_to_use(project.id) if other not in named]:
+            warnings.append(f"warning: {some(others)} may use the project {project} too")
+    return warnings
 
 
 async def _missing_places(target: _Target, edited: Edited) -> list[str]:
@@ -238,6 +287,11 @@ def _consequences(edited: Edited) -> list[str]:
         notes.append(f"Orders for a removed role read RoleNotAllowed. A role that is granted stays. {_REVOKE}")
     if any(change.removed_groups for change in edited.changes):
         notes.append(f"Orders for a removed group read GroupNotAllowed. A role that is granted stays. {_REVOKE}")
+    if any(change.removed_projects for change in edited.changes):
+        notes.append(
+            "The order for a removed project is frozen, with the orders that refer to it. Their roles and credentials"
+            f" keep working until these orders are deleted. {_REVOKE}"
+        )
     return notes
 
 

@@ -8,10 +8,12 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any
 
-from worker.cli.arguments import Assignment, GroupName
+from worker.cli.arguments import Assignment, GroupName, ProjectName
+from worker.cli.errors import NotDone
 from worker.cli.plane.names import place
 from workflows.api.controlplane import DEFAULT_DOMAIN
 from workflows.api.meta import Model
+from workflows.reconcile.naming import keystone_name_key
 
 Entry = dict[str, Any]
 
@@ -28,13 +30,17 @@ class Effect(Enum):
 
 
 class Change(Model):
-    """The result for one namespace. `cluster` is empty for the management cluster, and `message` is for people."""
+    """The result for one namespace. `cluster` is empty for the management cluster, and `message` is for people.
+
+    removed_projects  the ids of the existing projects that it may no longer use
+    """
 
     namespace: str
     cluster: str = ""
     effect: Effect
     removed_roles: tuple[str, ...] = ()
     removed_groups: tuple[str, ...] = ()
+    removed_projects: tuple[str, ...] = ()
     message: str
 
 
@@ -44,7 +50,7 @@ class Consents:
 
     entries   its `namespaceAssignments`
     services  its `allowedNamespaces` for KeystoneServices
-    domain    its domain, which is also that of a group without one
+    domain    its domain, which is also that of a group or project without one
     changes   what each edit has done so far
     """
 
@@ -63,9 +69,14 @@ class Consents:
             entries, list(registrations.get("allowedNamespaces") or []), admin.get("domainName") or DEFAULT_DOMAIN
         )
 
-    @property
-    def has_groups(self) -> bool:
-        return any(map(_groups, self.entries))
+    def uses(self, field_name: str) -> bool:
+        """True if an entry has a value in this field."""
+        return any(entry.get(field_name) for entry in self.entries)
+
+    def allowed_to_use(self, project_id: str) -> list[str]:
+        """Returns the namespaces that may use the existing project, each as NAMESPACE[@CLUSTER]."""
+        entries = [entry for entry in self.entries if project_id in (project.id for project in _projects(entry))]
+        return [place(entry["namespace"], _cluster(entry)) for entry in entries]
 
     def patch_from(self, before: Consents) -> dict[str, Any]:
         """Returns the `spec` of a merge patch, with only the lists that differ from `before`."""
@@ -76,10 +87,15 @@ class Consents:
             spec["korc"] = {"serviceRegistrations": {"allowedNamespaces": self.services}}
         return spec
 
-    def assign(self, assignments: Iterable[Assignment], catalog_entries: bool | None = None) -> None:
+    def assign(
+        self, assignments: Iterable[Assignment], catalog_entries: bool | None = None, *, ids_given: bool = False
+    ) -> None:
         """Adds an entry for each assignment, or changes the existing entry.
 
         Roles, groups and `catalog_entries` that are given replace those of the entry. Those that are not given stay.
+        Projects are added, and need their domains and ids.
+
+        ids_given  the user has named the projects' ids, so a project may replace another of the same name
         """
         for assignment in _merged(assignments):
             before = self._first(assignment)
@@ -88,6 +104,10 @@ class Consents:
                 entry["allowedRoles"] = list(assignment.roles)
             if assignment.groups and self._with_domain(assignment.groups) != self._with_domain(_groups(entry)):
                 entry["allowedGroups"] = [_group_fields(group) for group in assignment.groups]
+            for project in assignment.projects:
+                if not ids_given:
+                    _refuse_namesake(assignment, _projects(entry), project)
+                _add_project(entry, project)
             if catalog_entries is not None and catalog_entries != entry.get("allowCatalogEntries", False):
                 entry["allowCatalogEntries"] = catalog_entries
             if before is None:
@@ -97,7 +117,7 @@ class Consents:
                 self._replace(assignment, before, entry)
 
     def unassign(self, assignments: Sequence[Assignment]) -> None:
-        """Removes every entry of each namespace, or only the roles and groups that are named."""
+        """Removes every entry of each namespace, or only the roles, groups and projects that are named."""
         whole = [assignment for assignment in assignments if not assignment.has_parts]
         in_part = [assignment for assignment in assignments if assignment.has_parts]
         for assignment in (*_merged(whole), *_merged(in_part)):
@@ -111,6 +131,8 @@ class Consents:
                 kept = self._without(_groups(before), assignment.groups)
                 if kept != _groups(before):
                     entry["allowedGroups"] = [_group_fields(group) for group in kept]
+                for project in assignment.projects:
+                    _remove_project(entry, project._replace(domain=project.domain or self.domain))
                 self._replace(assignment, before, entry)
             else:
                 count = len(self.entries)
@@ -161,8 +183,10 @@ class Consents:
         if entry != before:
             removed = tuple(role for role in _roles(before) if role not in _roles(entry))
             removed_groups = tuple(map(str, self._without(_groups(before), _groups(entry))))
+            kept_ids = {project.id for project in _projects(entry)}
+            removed_projects = tuple(project.id for project in _projects(before) if project.id not in kept_ids)
             text = f"now has {_rights(entry)}; it had {_rights(before)}{duplicates}"
-            self._record(assignment, Effect.CHANGED, text, removed, removed_groups)
+            self._record(assignment, Effect.CHANGED, text, removed, removed_groups, removed_projects)
         elif duplicates:
             self._record(assignment, Effect.CHANGED, f"keeps {_rights(entry)}{duplicates}")
         else:
@@ -184,6 +208,7 @@ class Consents:
         text: str,
         removed_roles: tuple[str, ...] = (),
         removed_groups: tuple[str, ...] = (),
+        removed_projects: tuple[str, ...] = (),
     ) -> None:
         change = Change(
             namespace=subject.namespace,
@@ -191,20 +216,22 @@ class Consents:
             effect=effect,
             removed_roles=removed_roles,
             removed_groups=removed_groups,
+            removed_projects=removed_projects,
             message=f"{place(subject.namespace, subject.cluster)}: {text}",
         )
         self.changes.append(change)
 
 
 def _merged(assignments: Iterable[Assignment]) -> list[Assignment]:
-    """Returns one assignment for each namespace and cluster. A repeated one gets the roles and groups of both."""
+    """Returns one assignment for each namespace and cluster. A repeated one gets the parts of both."""
     merged: dict[tuple[str, str], Assignment] = {}
     for assignment in assignments:
         key = assignment.namespace, assignment.cluster
         earlier = merged.get(key, assignment)
         roles = tuple(dict.fromkeys(earlier.roles + assignment.roles))
         groups = tuple(dict.fromkeys(earlier.groups + assignment.groups))
-        merged[key] = Assignment(*key, roles, groups)
+        projects = tuple(dict.fromkeys(earlier.projects + assignment.projects))
+        merged[key] = Assignment(*key, roles, groups, projects)
     return list(merged.values())
 
 
@@ -231,6 +258,47 @@ def _group_fields(group: GroupName) -> dict[str, str]:
     return {"name": group.name, "domainName": group.domain} if group.domain else {"name": group.name}
 
 
+def _projects(entry: Entry) -> list[ProjectName]:
+    return [_project(fields) for fields in entry.get("allowedProjects") or ()]
+
+
+def _project(fields: Entry) -> ProjectName:
+    return ProjectName(fields.get("name", ""), fields.get("domainName", ""), fields.get("id", ""))
+
+
+def _same_name(one: ProjectName, other: ProjectName) -> bool:
+    """True if Keystone cannot have two projects with these names and domains."""
+    same_domain = keystone_name_key(one.domain) == keystone_name_key(other.domain)
+    return same_domain and keystone_name_key(one.name) == keystone_name_key(other.name)
+
+
+def _refuse_namesake(assignment: Assignment, allowed: Iterable[ProjectName], project: ProjectName) -> None:
+    """Raises NotDone if the name is allowed with another id. A repeated command must not allow a stranger's project."""
+    for earlier in allowed:
+        if _same_name(earlier, project) and earlier.id != project.id:
+            raise NotDone(
+                f"nothing was changed, because {place(assignment.namespace, assignment.cluster)} may use the project"
+                f" {earlier} with the id {earlier.id}, and another project has that name now. If the first was renamed,"
+                f" assign its new name. To allow the other one instead, add --project-id {project.id}"
+            )
+
+
+def _add_project(entry: Entry, project: ProjectName) -> None:
+    """Lists the project in the entry, in the place of its former name and of any other project with its name."""
+    if project in _projects(entry):
+        return
+    _remove_project(entry, project)
+    others = [fields for fields in entry.get("allowedProjects") or () if _project(fields).id != project.id]
+    entry["allowedProjects"] = [*others, {"name": project.name, "domainName": project.domain, "id": project.id}]
+
+
+def _remove_project(entry: Entry, project: ProjectName) -> None:
+    listed = entry.get("allowedProjects") or []
+    kept = [fields for fields in listed if not _same_name(_project(fields), project)]
+    if kept != listed:
+        entry["allowedProjects"] = kept
+
+
 def _matches(entry: Entry, assignment: Assignment) -> bool:
     return entry["namespace"] == assignment.namespace and _cluster(entry) == assignment.cluster
 
@@ -239,6 +307,8 @@ def _rights(entry: Entry) -> str:
     rights = [f"the roles {','.join(_roles(entry))}" if _roles(entry) else "no roles"]
     if groups := _groups(entry):
         rights.append(f"the groups {', '.join(repr(str(group)) for group in groups)}")
+    if projects := _projects(entry):
+        rights.append(f"the projects {', '.join(f'{project} ({project.id})' for project in projects)}")
     if entry.get("allowCatalogEntries"):
         rights.append("catalog entries")
     return " and ".join(rights)

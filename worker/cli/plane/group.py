@@ -9,7 +9,7 @@ import click
 from click import Argument, Option, Parameter
 
 from worker.cli import arguments, verbs
-from worker.cli.arguments import Assignment, GroupName
+from worker.cli.arguments import Assignment, GroupName, ProjectName
 
 _ENTRY = "NAMESPACE[@CLUSTER][=ROLE,...]"
 _NAMESPACE = Option(
@@ -25,12 +25,22 @@ _ALLOW_SERVICES = Option(
     metavar="NAMESPACE",
     help="A namespace that may order KeystoneServices, and so any role. Repeatable.",
 )
-_ANY_ROLE = Option(["--any-role"], is_flag=True, help="Also accept admin, service, and roles that Keystone lacks.")
+_ANY_ROLE = Option(["--any-role"], is_flag=True, help="Also accept admin and service. Do not look roles up.")
+_PROJECT_DOMAIN = Option(
+    ["--project-domain"],
+    type=arguments.keystone_name,
+    metavar="NAME",
+    help="The domain of each --project. Default: the plane's.",
+)
 _CONNECTION = [option for option in verbs.COMMON if option.name in ("kubeconfig", "context")]
 
 
 def _group(help_: str) -> Option:
     return Option(["--group", "groups"], type=arguments.group_name, multiple=True, metavar="NAME[@DOMAIN]", help=help_)
+
+
+def _project(help_: str) -> Option:
+    return Option(["--project", "projects"], type=arguments.keystone_name, multiple=True, metavar="NAME", help=help_)
 
 
 @click.group("plane", cls=verbs.OrderedGroup)
@@ -94,6 +104,9 @@ def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], cli
 @_edit(
     "assign",
     _group("A group in Keystone to which they may give roles. Default domain: the plane's. Repeatable."),
+    _project("An existing project that they may use, in addition to those that they have. Repeatable."),
+    _PROJECT_DOMAIN,
+    Option(["--project-id"], type=arguments.project_id, metavar="ID", help="Its id. Default: looked up in Keystone."),
     _ALLOW_SERVICES,
     Option(["--catalog-entries/--no-catalog-entries"], default=None, help="Whether they may order catalog entries."),
     _ANY_ROLE,
@@ -101,16 +114,21 @@ def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], cli
 def _assign(name: str, namespace: str | None, **given: Any) -> None:
     """Let namespaces order from a live plane.
 
-    The roles replace those of an existing entry, and so do the groups. Without any, the entry keeps its own.
+    The roles replace those of an existing entry, and so do the groups. Without any, the entry keeps its own. A project
+    is added. After a project was renamed, assign it under its new name.
 
     \b
     c5c3-orders plane assign mine -n my-cloud books=member,reader --group developers@corp
+    c5c3-orders plane assign mine -n my-cloud books --project books --project-domain corp
     """
     if not (given["entries"] or given["allow_services"]):
         raise click.UsageError(f"Name the plane, and then {_ENTRY} or --allow-services NAMESPACE.")
     if given["catalog_entries"] is not None and not given["entries"]:
         raise click.UsageError(f"--catalog-entries and --no-catalog-entries need a {_ENTRY}.")
     given["entries"] = _with_groups(given["entries"], given.pop("groups"))
+    given["entries"] = _with_projects(
+        given["entries"], given.pop("projects"), given.pop("project_domain"), given.pop("project_id")
+    )
     namespace, name = _place(name, namespace, given)
     from worker.cli.plane import assign
 
@@ -120,6 +138,8 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
 @_edit(
     "unassign",
     _group("A group to remove from their entries, which stay. Repeatable."),
+    _project("An existing project to remove from their entries, which stay. Repeatable."),
+    _PROJECT_DOMAIN,
     Option(
         ["--withdraw-services"],
         type=arguments.object_name,
@@ -129,7 +149,7 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     ),
 )
 def _unassign(name: str, namespace: str | None, **given: Any) -> None:
-    """Remove namespaces, or only the named roles and groups, from a live plane.
+    """Remove namespaces, or only the named roles, groups and projects, from a live plane.
 
     Their orders are frozen. Nothing is deleted or revoked.
 
@@ -139,6 +159,7 @@ def _unassign(name: str, namespace: str | None, **given: Any) -> None:
     if not (given["entries"] or given["withdraw_services"]):
         raise click.UsageError(f"Name the plane, and then {_ENTRY} or --withdraw-services NAMESPACE.")
     given["entries"] = _with_groups(given["entries"], given.pop("groups"))
+    given["entries"] = _with_projects(given["entries"], given.pop("projects"), given.pop("project_domain"))
     namespace, name = _place(name, namespace, given)
     from worker.cli.plane import assign
 
@@ -149,6 +170,19 @@ def _with_groups(entries: Sequence[Assignment], groups: tuple[GroupName, ...]) -
     if groups and not entries:
         raise click.UsageError(f"--group needs a {_ENTRY}.")
     return [entry._replace(groups=groups) for entry in entries]
+
+
+def _with_projects(
+    entries: Sequence[Assignment], names: Sequence[str], domain: str | None, id_: str | None = None
+) -> list[Assignment]:
+    if names and not entries:
+        raise click.UsageError(f"--project needs a {_ENTRY}.")
+    if domain and not names:
+        raise click.UsageError("--project-domain needs a --project.")
+    if id_ and len(names) != 1:
+        raise click.UsageError("--project-id needs exactly one --project.")
+    projects = tuple(ProjectName(name, domain or "", id_ or "") for name in names)
+    return [entry._replace(projects=projects) for entry in entries]
 
 
 def _place(text: str, namespace_flag: str | None, given: dict[str, Any]) -> tuple[str, str]:

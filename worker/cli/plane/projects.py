@@ -1,0 +1,49 @@
+"""Checks the existing projects that a namespace is to be allowed, and finds their ids."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from worker.cli.arguments import ProjectName
+from worker.cli.errors import NotDone, complain
+from worker.cli.plane.lists import Lists, Row
+from workflows.api.controlplane import ControlPlane
+from workflows.keystone.adoption import is_tag
+from workflows.keystone.projects import is_reserved
+
+
+class UnknownProject(NotDone):
+    """Keystone has answered, and has no such project."""
+
+
+def refuse_reserved(plane: ControlPlane, projects: Iterable[ProjectName]) -> None:
+    for project in projects:
+        if is_reserved(plane, project.name):
+            raise NotDone(f"no order may use the project {project.name!r}, because the plane reserves that name", 2)
+
+
+def find(lists: Lists, wanted: ProjectName) -> ProjectName:
+    """Returns the project with its id. Raises UnknownProject, or Failed if Keystone does not answer."""
+    domains = lists.all("/domains", name=wanted.domain)
+    domain = _named(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")
+    projects = lists.all("/projects", name=wanted.name, domain_id=domain["id"])
+    project = _named(
+        projects, wanted.name, f"Keystone has no project {wanted}", "--project-domain names another domain"
+    )
+    if wanted.id and wanted.id != project["id"]:
+        raise UnknownProject(f"the project {wanted} has the id {project['id']}, and not {wanted.id}")
+    if not (project.get("enabled", True) and domain.get("enabled", True)):
+        complain(f"warning: the project {wanted} or its domain is disabled, so no login to it works")
+    if any(map(is_tag, project.get("tags") or ())):
+        complain(f"warning: an order has made the project {wanted}. If that order still exists, they share the project")
+    return wanted._replace(id=project["id"])
+
+
+def _named(rows: list[Row], name: str, missing: str, hint: str = "") -> Row:
+    """Returns the row with exactly this name. Keystone's search also returns a name with another case or accents."""
+    for row in rows:
+        if row["name"] == name:
+            return row
+    if rows:
+        hint = f"Did you mean {rows[0]['name']!r}?"
+    raise UnknownProject(f"{missing}. {hint}" if hint else missing)
