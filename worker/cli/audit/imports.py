@@ -36,13 +36,15 @@ def projects(children: Sequence[Owned]) -> Iterator[Owned]:
 
 
 def is_existing_project(owned: Owned) -> bool:
-    """True for the child by which a KeystoneProject uses an existing project."""
+    """True for a child by which a KeystoneProject uses an existing project."""
     return owned.ref.kind == kinds.KEYSTONE_PROJECT.kind and bool(owned.child.spec.get("import"))
 
 
 def by_name(children: Sequence[Owned]) -> Iterator[tuple[str, Owned]]:
     """Yields each import of a role, group or domain that has found its name, with the noun."""
     for owned in children:
+        if is_existing_project(owned):
+            continue  # `moved_project` compares its domain
         if owned.child.kind in BY_NAME and owned.child.status.id and korc.import_filter(owned.child).get("name"):
             yield BY_NAME[owned.child.kind], owned
 
@@ -54,7 +56,7 @@ def renamed(children: Sequence[Owned], state: KeystoneState) -> Iterator[AuditFi
         ordered = korc.import_filter(owned.child)["name"]
         actual = state.names.get((noun, id_))
         # A deleted one is reported as a missing grant.
-        if actual is None or keystone_name_key(actual) == keystone_name_key(ordered):
+        if actual is None or _is_same(actual, ordered):
             continue
         text = f"{noun} {ordered!r} ({id_}) has the name {actual!r}"
         remedy = (
@@ -72,12 +74,16 @@ def moved_project(plane: ControlPlane, owned: Owned, row: Row, state: KeystoneSt
     name = spec.effective_name(owned.ref.name)
     domain = spec.effective_domain(plane.admin_domain)
     actual_domain = state.names.get(("domain", row["domain_id"])) or domain  # a failed read is an error already
-    if (row["name"], actual_domain) == (name, domain):
+    if _is_same(row["name"], name) and _is_same(actual_domain, domain):
         return
     text = f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain {actual_domain!r}"
     remedy = "To accept that, see docs/how-to/existing-projects.md#accept-a-rename. Otherwise: "
-    if row["name"] != name:
+    if not _is_same(row["name"], name):
         remedy += f"openstack project set --name {quote(name)} {row['id']}"
     else:
         remedy += f"openstack domain set --name {quote(domain)} {row['domain_id']}"
     yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
+
+
+def _is_same(name: str, other: str) -> bool:
+    return keystone_name_key(name) == keystone_name_key(other)
