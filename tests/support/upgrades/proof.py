@@ -236,14 +236,14 @@ async def _served_plane(stage: Stage, release: Release) -> AsyncIterator[Ordered
         manifests = list(yaml.safe_load_all(await release.run(stage, *words, OS_CLIENT_CONFIG_FILE=clouds)))
         (spec,) = (each["spec"] for each in manifests if each["kind"] == "ControlPlane")
         spec["namespaceAssignments"][0]["allowCatalogEntries"] = True
-        await kube.apply(stage.stack, "management", manifests)
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": plane.namespace}}
+        await kube.apply(stage.stack, "management", [namespace, *manifests])
         try:
             yield Ordered(stage, "ControlPlane", plane.name, plane.namespace, "management", plane, spec)
         finally:
             for each in reversed(manifests):
-                if each["kind"] != "Namespace":
-                    resource = "controlplanes.c5c3.io" if each["kind"] == "ControlPlane" else "secrets"
-                    await stage.delete("management", resource, plane.namespace, each["metadata"]["name"])
+                resource = "controlplanes.c5c3.io" if each["kind"] == "ControlPlane" else "secrets"
+                await stage.delete("management", resource, plane.namespace, each["metadata"]["name"])
 
 
 def _orders_of(stage: Stage, plane: Plane) -> list[Placed]:
