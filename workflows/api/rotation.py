@@ -14,6 +14,11 @@ from workflows.api.requests import LiveCredential
 
 _GO_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 
+_CACHED_TOKENS = (
+    "Tokens of the old credential may work until the caches of Keystone and the services expire, by default within"
+    " 15 minutes."
+)
+
 
 def _duration(value: Any) -> Any:
     """Parses Go's notation, such as `1.5h` or `720h0m0s`, to whole seconds. Pydantic handles any other value."""
@@ -68,6 +73,7 @@ class CredentialStatus(Model):
             generation=self.generation or 0,
             revoked=self.revoked_generation or 0,
             waits=bool(self.previous_generation),
+            caveat=_CACHED_TOKENS,
         )
 
 

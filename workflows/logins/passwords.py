@@ -39,6 +39,7 @@ ORDER_UID = "c5c3.io/order-uid"
 SURVIVORS = (
     "Application credentials that were made with the old password still work."
     " Log in as the user, and check `openstack application credential list`."
+    " Earlier tokens may work until the caches of Keystone and the services expire, by default within 15 minutes."
 )
 
 

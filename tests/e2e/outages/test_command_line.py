@@ -338,7 +338,7 @@ async def test_without_a_worker_resync_times_out_and_explain_still_works(real_st
     async with real_stack.without("worker"):
         said = await run(real_stack.stack, "resync", "KeystoneProject", place_of(order), "--timeout", "4s")
         assert said.code == 1
-        assert "no worker answered for" in said.err
+        assert "has not confirmed the request" in said.err
         assert "within 4 s" in said.err
         assert said.err.startswith("waiting up to 4 s")
         await order.handle.signal("resync")

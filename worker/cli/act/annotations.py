@@ -133,9 +133,14 @@ class Subject:
         return NotDone(f"{self.ref.workflow_id} keeps changing and could not be annotated; try again")
 
     def unanswered(self, seconds: float) -> str:
+        """Returns the error after a timeout. It names no cause, because a Ready order reports a failed step late."""
+        name = self.ref.workflow_id
+        fact = f"{name} has not confirmed the request within {seconds:g} s, and the request stays on the order"
+        if not self.order.ready:
+            return f"{fact}. It reports {self.order.cause}"
         return (
-            f"no worker answered for {self.ref.workflow_id} within {seconds:g} s. The request stays on the order. The"
-            " platform team can check the installation with `c5c3-orders doctor`"
+            f"{fact}. Either a step keeps failing, which `c5c3-orders explain {name}` shows within a few minutes, or no"
+            " worker runs, which the platform team checks with `c5c3-orders doctor`"
         )
 
     async def _read_again(self) -> None:
