@@ -11,6 +11,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
 from workflows.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER
+from workflows.keystone.findings import UNCHECKED
 from workflows.keystone.resync.record import FINDING
 from workflows.reconcile.order import OrderRef
 
@@ -280,3 +281,21 @@ async def test_malformed_finding_annotation_is_ignored_and_replaced(story):
     assert story.is_true(story.ref_of("user"))
     await story.resync("user")
     assert FINDING not in repr(story.admin.objects)
+
+
+@story_test
+async def test_resync_reports_a_user_that_korc_has_yet_to_update_as_unchecked(story):
+    name = f"{prefix(story.ref_of('user'))}user"
+    working = {"type": "Progressing", "status": "True", "reason": "Progressing", "message": "Reconciling"}
+    others_act = story.others_act
+
+    async def user_stays_in_progress():
+        await others_act()
+        conditions = (await story.admin.get(KORC_USER, story.plane, name))["status"]["conditions"]
+        changed = [each | working if each["type"] == "Progressing" else each for each in conditions]
+        await story.admin.patch(KORC_USER, story.plane, name, {"status": {"conditions": changed}}, sub="status")
+
+    story.others_act = user_stays_in_progress
+    await story.others_act()
+    assert UNCHECKED in await story.resync("user")
+    assert "K-ORC has yet to update the user" in story.message("user")

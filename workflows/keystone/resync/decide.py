@@ -189,8 +189,8 @@ class Inquiry:
             return False
         if not self.children.marks.sweeps(child.kind, meta):
             return False
-        if not korc.up_to_date(child) and not record.has_finding(child):
-            return False  # K-ORC is at work, and Keystone may still have the former values
+        if not (child.status.id or korc.up_to_date(child) or record.has_finding(child)):
+            return False  # K-ORC has yet to create or find the resource
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
             return child.status.id == live_credential_id(self.request.inputs.order.status)
         if child.kind == kinds.KORC_ENDPOINT:

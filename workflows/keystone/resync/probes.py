@@ -166,6 +166,9 @@ def _answer(subjects: Sequence[Child], probes: Sequence[Child], region: str, see
             findings[child.metadata.uid] = record.missing(child, seen.now)
         elif korc.terminal_error(probe) is not None:
             findings[child.metadata.uid] = None  # several matches, as for a role that is also granted as inherited
+        elif record.is_compared(child) and not korc.up_to_date(child) and not record.has_finding(child):
+            # Keystone may still have the former values, so neither a difference nor a match proves anything.
+            failure = f"K-ORC has yet to update the {child.kind.kind.lower()} {child.status.id}: {korc.quoted(child)}"
         elif korc.up_to_date(probe) or not record.is_compared(child):
             findings[child.metadata.uid] = record.compared(child, probe, region, seen.now)
         else:
