@@ -2,6 +2,8 @@
 
 A lockout's run ends when it has nothing to wait for. It is signalled, and so started, after a new request, after a
 change of one of the namespace's children, and at intervals. The intervals also replace a run that Temporal has lost.
+
+A Lease in a namespace without a ControlPlane starts no run, because a tenant may have written it.
 """
 
 from __future__ import annotations
@@ -70,8 +72,12 @@ class LockoutListener:
     async def run(self) -> None:
         while True:
             self._changed.clear()
+            plane_namespaces = {namespace for namespace, _ in self._index.planes}
             for key in [key for key, due in self._due.items() if due <= time.monotonic()]:
-                await self._signal(key)
+                if key[0] in plane_namespaces:
+                    await self._signal(key)
+                elif key in self._due:  # the planes may not be listed yet, or one may be restored
+                    self._due[key] = time.monotonic() + _RETRY_SECONDS
             await asyncio.sleep(_FOLD_SECONDS)
             pause = min(self._due.values()) - time.monotonic() if self._due else None
             with suppress(TimeoutError):

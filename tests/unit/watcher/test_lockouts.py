@@ -50,9 +50,20 @@ async def test_lockout_request_starts_its_run_and_its_phases_signal_the_namespac
 
 @clock.virtual
 async def test_existing_lockout_is_signalled_after_the_start_as_soon_as_temporal_is_available(rig):  # noqa: F811
+    rig.server.of("controlplanes").objects = [plane()]
     rig.server.of("leases").objects = [lease(LockoutPhase.TAKEN)]
     rig.signaller.refusing = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
     async with running(rig.engine):
         await asyncio.sleep(2)
         rig.signaller.refusing = None
+        await until(lambda: rig.signaller.lockouts)
+
+
+@clock.virtual
+async def test_lockout_starts_no_run_until_its_namespace_has_a_plane(rig):  # noqa: F811
+    rig.server.of("leases").objects = [lease()]
+    async with running(rig.engine):
+        await asyncio.sleep(30)
+        assert rig.signaller.lockouts == []
+        await rig.server.of("controlplanes").say("ADDED", plane())
         await until(lambda: rig.signaller.lockouts)
