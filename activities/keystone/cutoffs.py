@@ -11,8 +11,17 @@ from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.access import cutoffs, grants
 from workflows.access.endpoints import decide_endpoints
+from workflows.access.projects import decide_project
 from workflows.access.users import decide_user
-from workflows.api.kinds import KORC_DOMAIN, KORC_ENDPOINT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
+from workflows.api.kinds import (
+    KORC_DOMAIN,
+    KORC_ENDPOINT,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_USER,
+    SECRET,
+)
 from workflows.api.lockout import Lockout
 from workflows.children.progress import Progress
 from workflows.keystone.answers import proof_kind
@@ -30,6 +39,13 @@ async def disable_endpoints(ctx: StepContext, lockout: Lockout) -> Progress:
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_ENDPOINT, proof_kind(ctx.plane)))
         return await projection.drive(partial(decide_endpoints, ctx.children, lockout))
+
+
+@implements(cutoffs.DISABLE_PROJECT)
+async def disable_project(ctx: StepContext, lockout: Lockout) -> Progress:
+    async with await ctx.projection() as projection:
+        await projection.list(ctx.plane.namespace, (KORC_PROJECT, proof_kind(ctx.plane)))
+        return await projection.drive(partial(decide_project, ctx.children, lockout))
 
 
 @implements(cutoffs.WITHDRAW_ROLES)

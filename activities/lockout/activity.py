@@ -19,7 +19,7 @@ from activities.projection.errors import Moved
 from activities.step.errors import at_boundary
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.api.lockout import INTACT, REPORT, UNREADY, Lockout, LockoutPhase, Report, shortened
+from workflows.api.lockout import INTACT, PROJECTS, REPORT, UNREADY, Lockout, LockoutPhase, Report, shortened
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.lockout import contract, decide
@@ -81,6 +81,8 @@ class Enforcer:
             return decide.without_plane(lockout, report, datetime.now(UTC))
         tenant = await self._tenant(lockout, planes)
         if report.phase is LockoutPhase.RESTORING:
+            if lockout.projects:  # the next lockout may reuse this Lease, and may leave the projects alone
+                await self._annotate(lockout, {PROJECTS: ""})
             return decide.after_restoring(lockout, report, tenant, datetime.now(UTC))
         intact = decide.intact(lockout, tenant)
         if lockout.report is None or intact != lockout.intact:
@@ -89,7 +91,10 @@ class Enforcer:
             await self._annotate(lockout, {**recorded, REPORT: report.text})
         accesses = await self._passes.run(await self._with_other_names(lockout, tenant), planes)
         if lockout.undo:
-            return decide.after_giving_back(report, accesses, tenant, datetime.now(UTC))
+            return decide.after_giving_back(lockout, report, accesses, tenant, datetime.now(UTC))
+        projects = decide.disabled_projects(lockout, accesses)
+        if projects != lockout.projects:
+            await self._annotate(lockout, {PROJECTS: " ".join(sorted(projects))})
         return decide.after_taking(report, accesses, tenant, datetime.now(UTC))
 
     async def _with_other_names(self, lockout: Lockout, tenant: Tenant) -> Lockout:
@@ -157,7 +162,9 @@ async def _orders_of(
         if plane is None or meta.deletion_timestamp or gates.order_name(ref):
             continue
         conditions = (raw.get("status") or {}).get("conditions") or ()
-        orders.append(TenantOrder(kind, ref, plane, meta, tuple(map(Condition.model_validate, conditions))))
+        orders.append(
+            TenantOrder(kind, ref, plane, meta, raw["spec"], tuple(map(Condition.model_validate, conditions)))
+        )
     return orders
 
 

@@ -10,6 +10,7 @@ from workflows.api.kinds import LEASE, Kind
 from workflows.api.lockout import Lockout
 from workflows.declaration import owners
 from workflows.declaration.kind import OrderKind
+from workflows.declaration.steps import cutoffs_for
 from workflows.reconcile.order import OrderRef
 
 
@@ -18,9 +19,12 @@ async def find_orders(management: Cluster, kind: OrderKind, lockout: Lockout, *,
 
     with_traces  also lists the kinds in each cutoff's `traces`, such as Secrets, to find an unfinished revocation
     """
-    child_kinds = [cutoff.child for cutoff in kind.cutoffs]
+    cutoffs = cutoffs_for(lockout, kind.cutoffs)
+    if not cutoffs:
+        return []
+    child_kinds = [cutoff.child for cutoff in cutoffs]
     if with_traces:
-        child_kinds += [trace for cutoff in kind.cutoffs for trace in cutoff.traces]
+        child_kinds += [trace for cutoff in cutoffs for trace in cutoff.traces]
 
     labels = owners.selector(kind, lockout)
     children: list[Object] = []

@@ -31,7 +31,7 @@ from workflows.api.kinds import LEASE, Kind
 from workflows.api.lockout import Access, Lockout
 from workflows.api.meta import find
 from workflows.declaration.kind import OrderKind
-from workflows.declaration.steps import Cutoff
+from workflows.declaration.steps import Cutoff, cutoffs_for
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen, StepInput
@@ -55,12 +55,12 @@ class Passes:
 
         planes  all planes in the Lease's namespace, because a child does not name its plane
         """
-        kinds = [kind for kind in self._runner.registry if kind.cutoffs]
+        kinds = list(self._runner.registry)
         searches = (find_orders(self._management, kind, lockout, with_traces=True) for kind in kinds)
         orders_by_kind = await side_by_side(*searches)
         work: list[tuple[Cutoff, OrderRef]] = []
         for kind, orders in zip(kinds, orders_by_kind, strict=True):
-            work += product(kind.cutoffs, orders)
+            work += product(cutoffs_for(lockout, kind.cutoffs), orders)
         work.sort(key=lambda cutoff_and_order: not cutoff_and_order[0].first)  # those marked `first` lead
         turns = asyncio.Semaphore(_AT_A_TIME)
 

@@ -168,14 +168,15 @@ _COMMANDS = (
     _on_order("unpause", "Resume a paused order."),
     Verb(
         "revoke",
-        "End all access of a namespace, and refuse its orders. No data is deleted.\n\nFor the platform team. The exit"
-        " code is 1 unless all access has ended or, with --undo, is back.",
+        "End the access that a namespace has ordered, and refuse its orders. It deletes no data.\n\nFor the platform"
+        " team. The exit code is 1 unless all of that access has ended or, with --undo, is back.",
         [
             Argument(["tenant"], metavar="NAMESPACE[@CLUSTER]"),
             Option(["--cluster"], metavar="NAME", help="The namespace's target cluster. Default: management."),
             Option(
                 ["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane, and others in its namespace."
             ),
+            Option(["--disable-projects"], is_flag=True, help="Also disable the projects that its orders have made."),
             Option(["--undo"], is_flag=True, help="Give the access back, with new credentials."),
             Option(["-y", "--yes"], is_flag=True, help="Do not ask."),
             verbs.duration("--timeout", "5m", "How long to wait for the result."),

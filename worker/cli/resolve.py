@@ -98,6 +98,8 @@ def tenant(ctx: Context) -> None:
     meant_a_cluster = "@" in typed or ctx.params["cluster"] is not None
     if not namespace or (meant_a_cluster and not cluster):
         raise click.UsageError("The name of the namespace or of the cluster is empty.")
+    if ctx.params["undo"] and ctx.params["disable_projects"]:
+        raise click.UsageError("--undo and --disable-projects exclude each other. --undo enables the projects too.")
     ctx.params["namespace"] = arguments.namespace(namespace)
     ctx.params["cluster"] = "" if cluster == MANAGEMENT else cluster
 

@@ -1,10 +1,11 @@
-"""Disables a user or an endpoint for a lockout, and enables it again.
+"""Disables a user, an endpoint or a project for a lockout, and enables it again.
 
 An undo must not enable what Keystone's administrator had disabled. So an import reads the resource first, and the write
 that disables the child records the result in an annotation. The record stays until the resource is enabled again.
 
 K-ORC makes the resource match the child's whole spec. Unlike an order's writes (`workflows.keystone.updates`), this one
-does not wait for a name or URL that was changed by hand to be changed back, because the access has to end.
+does not wait for a name or URL that was changed by hand to be changed back, because the access has to end. A
+project keeps its tags and its description: each write to it follows an import, and carries both as imported.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from workflows.api.child import Child
+from workflows.api.kinds import KORC_PROJECT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, done, impossible, pending
@@ -22,12 +24,12 @@ from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Seen, reference_to
 
 BEFORE = "c5c3.io/before-lockout"
-"""Annotation of a User or Endpoint: a value of `Before`."""
+"""Annotation of the child: a value of `Before`."""
 
 _READ_FOR = "c5c3.io/read-for-lockout"
-"""Annotation of a User or Endpoint: the time of the last request for which an import has read its resource."""
+"""Annotation of the child: the time of the last request for which an import has read its resource."""
 _MISSED = "c5c3.io/missed-by-lockout"
-"""Annotation of a User or Endpoint: one import has not found its resource."""
+"""Annotation of the child: one import has not found its resource."""
 
 _HELPER = "-lockout"
 """Part of the names of the imports that this module creates."""
@@ -63,7 +65,7 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
         return _wait_for_report(what, child, children, seen, enabled=False)
     if not is_disabled and before is Before.ENABLED and not korc.up_to_date(child):
         # An undo was interrupted. An import could still show the resource as the lockout has left it.
-        return pending(what, "It is disabled again.", [_disable(child, before, request, children)])
+        return pending(what, "It is disabled again.", [_disable(child, before, request, children, None)])
     return _read_and_disable(what, child, request, children, seen)
 
 
@@ -85,7 +87,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
         return done(what, writes=forget)
 
     if adoption.declares_disabled(child):
-        return pending(what, "It is about to be enabled.", [_write(child, children, enabled=True)])
+        return _enable(what, child, children, seen)
     progress = _wait_for_report(what, child, children, seen, enabled=True)
     if progress.linger:
         return progress
@@ -127,9 +129,33 @@ def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Prog
 def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
     """Imports the resource to record whether it was enabled, and then disables it."""
     if len(child.status.id) > answers.LONGEST_ID:  # K-ORC cannot import it, so its last report has to do
-        disabling = _disable(child, _state_to_record(child, reported=child), request, children)
+        disabling = _disable(child, _state_to_record(child, reported=child), request, children, None)
         return pending(what, "It is about to be disabled.", [disabling])
 
+    probe = _read(what, child, children, seen)
+    if isinstance(probe, Progress):
+        return probe
+    is_enabled_by_hand = _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child)
+    if is_enabled_by_hand and not _changed_by_hand(child, probe):
+        return _wake_to_disable(what, child, probe, children, seen)
+    disabling = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
+    return pending(what, "It is about to be disabled.", [disabling, write(Act.DELETE, reference_to(probe))])
+
+
+def _enable(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+    """Sets `enabled` in the child's spec. A project is read first, because it may have got tags during the lockout."""
+    message = "It is about to be enabled."
+    if child.kind != KORC_PROJECT:
+        return pending(what, message, [_write(child, children, None, enabled=True)])
+    probe = _read(what, child, children, seen)
+    if isinstance(probe, Progress):
+        return probe
+    writes = [_write(child, children, probe, enabled=True), write(Act.DELETE, reference_to(probe))]
+    return pending(what, message, writes)
+
+
+def _read(what: str, child: Child, children: Manifests, seen: Seen) -> Child | Progress:
+    """Imports the child's resource. Returns the import once it has found the resource, and the progress until then."""
     body = _import_of(child, children)
     if _is_missing(body, children, seen):
         return _prove_gone(what, child, body, children, seen)
@@ -140,10 +166,23 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     probe = answer.child
     if not korc.up_to_date(probe) and korc.age(probe, seen.now) < korc.RESPONSE_TIME:
         return pending(what, "K-ORC is reading it from Keystone.")  # it reports the id first
-    if _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child):
-        return _wake_to_disable(what, child, probe, children, seen)
-    writes = [_disable(child, _state_to_record(child, reported=probe), request, children), write(Act.DELETE, body)]
-    return pending(what, "It is about to be disabled.", writes)
+    if child.kind == KORC_PROJECT and _state_in(probe) is Before.UNKNOWN:
+        return pending(what, f"K-ORC has not reported its tags, which a write would erase ({korc.quoted(probe)}).")
+    return probe
+
+
+def _changed_by_hand(child: Child, probe: Child | None) -> Body:
+    """Returns a project's tags and description as a merge patch of `spec.resource`, where Keystone has other values."""
+    if child.kind != KORC_PROJECT or probe is None:
+        return {}
+    declared = korc.declared_resource(child)
+    actual = probe.status.resource
+    change = {}
+    if set(actual.get("tags") or ()) != set(declared.get("tags") or ()):
+        change["tags"] = actual.get("tags") or None
+    if actual.get("description") != declared.get("description"):
+        change["description"] = actual.get("description") or None
+    return change
 
 
 def _state_to_record(child: Child, reported: Child) -> Before:
@@ -218,13 +257,13 @@ def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Prog
 
     If an import finds the resource, K-ORC is made to try again. Otherwise `_prove_gone` takes over.
     """
-    body = _import_of(child, children)
-    if _is_missing(body, children, seen):
-        return _prove_gone(what, child, body, children, seen)
-    answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
-    if not answer.ready:
-        return pending(what, answer.message, answer.writes)
-    return pending(what, "K-ORC reads it again.", [unlatch(child, seen.now), write(Act.DELETE, body)])
+    probe = _read(what, child, children, seen)
+    if isinstance(probe, Progress):
+        return probe
+    wake_up = unlatch(child, seen.now)
+    if change := _changed_by_hand(child, probe):
+        wake_up = patch(reference_to(child), {"spec": {"resource": change}})
+    return pending(what, "K-ORC reads it again.", [wake_up, write(Act.DELETE, reference_to(probe))])
 
 
 def _state_in(reported: Child) -> Before:
@@ -234,18 +273,21 @@ def _state_in(reported: Child) -> Before:
     return Before.ENABLED if reported.status.resource["enabled"] else Before.DISABLED
 
 
-def _disable(child: Child, before: Before, request: str, children: Manifests) -> Write:
-    return _write(child, children, enabled=False, annotations={BEFORE: before.value, _READ_FOR: request})
+def _disable(child: Child, before: Before, request: str, children: Manifests, probe: Child | None) -> Write:
+    return _write(child, children, probe, enabled=False, annotations={BEFORE: before.value, _READ_FOR: request})
 
 
-def _write(child: Child, children: Manifests, *, enabled: bool, annotations: Body | None = None) -> Write:
-    """Returns the patch that sets `enabled` in the child's spec.
+def _write(
+    child: Child, children: Manifests, probe: Child | None, *, enabled: bool, annotations: Body | None = None
+) -> Write:
+    """Returns the patch that sets `enabled` in the child's spec. `probe` has just read the resource.
 
     It also sets the plane's current `cloudCredentialsRef`, because a frozen order does not keep that up to date.
     """
+    resource = {**_changed_by_hand(child, probe), "enabled": enabled}
     change = {
         "metadata": {"annotations": {**(annotations or {}), _MISSED: None}},
-        "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {"enabled": enabled}},
+        "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": resource},
     }
     log = "enabled after a lockout" if enabled else "disabled for a lockout"
     return patch(reference_to(child), change, log=log)

@@ -3,6 +3,9 @@
 It is recorded on a Lease beside the plane, which neither the tenant nor a GitOps tool manages. It covers all planes of
 that namespace, because children do not name their plane.
 
+A tenant may write Leases in its own namespace. So a Lease counts only in a namespace that has a ControlPlane, or that
+the command's user names.
+
 The command writes the request, and the worker writes the report, each into an annotation of its own. A report names the
 request that it answers, so the report on an earlier request never counts.
 """
@@ -28,11 +31,13 @@ INTACT = "c5c3.io/lockout-intact"
 """The worker's record of the paused orders that were fully provisioned before the lockout. Requests keep it."""
 UNREADY = "c5c3.io/lockout-unready"
 """The worker's record of the orders that were not Ready before the lockout."""
+PROJECTS = "c5c3.io/lockout-projects"
+"""The worker's record of the projects that it has disabled. It outlasts their orders and children."""
 
 WHOLE_ORDER = "the order"
 """The `what` of an `Access` that is about a whole order, and not about one of its credentials."""
 
-_REQUESTED = {"plane_namespace", "namespace", "cluster", "undo", "since", "requested"}
+_REQUESTED = {"plane_namespace", "namespace", "cluster", "undo", "disable_projects", "since", "requested"}
 _LISTED = 200
 _LONGEST_MESSAGE = 500
 """With `_LISTED`, this keeps a report below the 256 KiB that an object's annotations may have."""
@@ -41,11 +46,12 @@ _LONGEST_MESSAGE = 500
 class Access(Model):
     """One entry of a lockout's report: a user or credential whose access is taken or given back.
 
-    order    such as `KeystoneUser shop-owner`
-    what     such as `user shop-owner`
-    done     it has ended, or is given back
-    final    it is not done, and waiting does not change that
-    message  what it waits for, or a remark
+    order       such as `KeystoneUser shop-owner`
+    what        such as `user shop-owner`
+    done        it has ended, or is given back
+    final       it is not done, and waiting does not change that
+    message     what it waits for, or a remark
+    project_id  the id in Keystone, if it is a project that the lockout has found enabled
     """
 
     order: str
@@ -53,6 +59,7 @@ class Access(Model):
     done: bool = False
     final: bool = False
     message: str = ""
+    project_id: str = ""
 
     @property
     def pending(self) -> bool:
@@ -101,15 +108,17 @@ class Report(Model):
 class Lockout(Model):
     """The revoked access of one namespace on one cluster, as read from its Lease.
 
-    plane_namespace  the namespace of the Lease and the planes
-    cluster          the target cluster's name, empty for the management cluster
-    other_names      earlier and later names of that cluster; the worker looks them up for each pass
-    undo             the access is to be given back
-    since            when `undo` last changed; a repeated command keeps it
-    requested        when the command ran last
-    report           None until the worker has answered this request
-    intact           `uid/generation` of each paused order that was fully provisioned before the lockout
-    unready          uid and reason of each order that lacked something before; None until they are recorded
+    plane_namespace   the namespace of the Lease and the planes
+    cluster           the target cluster's name, empty for the management cluster
+    other_names       earlier and later names of that cluster; the worker looks them up for each pass
+    undo              the access is to be given back
+    disable_projects  the lockout includes the projects that the orders have made; later requests keep that
+    since             when `undo` last changed; a repeated command keeps it
+    requested         when the command ran last
+    report            None until the worker has answered this request
+    intact            `uid/generation` of each paused order that was fully provisioned before the lockout
+    unready           uid and reason of each order that lacked something before; None until they are recorded
+    projects          `kind/name/id` of order and project, for each project that the lockout has disabled
     """
 
     plane_namespace: str
@@ -117,6 +126,7 @@ class Lockout(Model):
     cluster: str = ""
     other_names: frozenset[str] = frozenset()
     undo: bool = False
+    disable_projects: bool = False
     since: AwareDatetime
     requested: AwareDatetime
     uid: str = ""
@@ -124,6 +134,7 @@ class Lockout(Model):
     report: Report | None = None
     intact: frozenset[str] = frozenset()
     unready: frozenset[str] | None = None
+    projects: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, lease: Mapping[str, Any]) -> Self | None:
@@ -143,6 +154,7 @@ class Lockout(Model):
             "report": _answer(annotations.get(REPORT, ""), lockout.requested),
             "intact": frozenset(annotations.get(INTACT, "").split()),
             "unready": frozenset(annotations[UNREADY].split()) if UNREADY in annotations else None,
+            "projects": frozenset(annotations.get(PROJECTS, "").split()),
         }
         return lockout.model_copy(update=from_lease)
 
@@ -173,6 +185,18 @@ class Lockout(Model):
         return self.phase in (LockoutPhase.TAKEN, LockoutPhase.RESTORED)
 
     @property
+    def covers_projects(self) -> bool:
+        """True if projects are to be disabled or, by an undo, enabled."""
+        # The command of release 0.2.0 drops `disable_projects` from the request, and keeps the record.
+        return self.disable_projects or bool(self.projects)
+
+    @property
+    def disabled_projects(self) -> dict[str, str]:
+        """The order of each project that the lockout has disabled, such as `KeystoneProject shop`, by project id."""
+        parts = (entry.rpartition("/") for entry in sorted(self.projects))
+        return {project_id: order.replace("/", " ") for order, _, project_id in parts}
+
+    @property
     def undo_command(self) -> str:
         cluster = f" --cluster {self.cluster}" if self.cluster else ""
         return f"c5c3-orders revoke {self.namespace}{cluster} --undo"
@@ -193,6 +217,11 @@ def lease_name(plane_namespace: str, namespace: str, cluster: str) -> str:
 def version_of(uid: str, generation: int) -> str:
     """Returns `uid/generation`, which identifies one version of an order's spec."""
     return f"{uid}/{generation}"
+
+
+def project_entry(access: Access) -> str:
+    """Returns the entry of `Lockout.projects` for a project that the lockout disables."""
+    return f"{access.order.replace(' ', '/')}/{access.project_id}"
 
 
 def shortened(message: str) -> str:

@@ -5,11 +5,12 @@ A function in `activities/kinds/` implements each of them, and names it in `@imp
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from workflows.api.kinds import Kind
+from workflows.api.lockout import Lockout
 from workflows.children.declared import Children
 from workflows.declaration.references import Spec
 from workflows.reconcile.payloads import StepInput
@@ -98,12 +99,19 @@ class Cutoff:
     child    the kind of the children by which the lockout finds the order
     traces   other kinds by which it finds the order, because the work goes on after those children are gone
     first    it runs before the other cutoffs of all orders
+    applies  False for a lockout that does not include it
     """
 
     purpose: str
     child: Kind
     traces: tuple[Kind, ...] = ()
     first: bool = False
+    applies: Callable[[Lockout], bool] = lambda _lockout: True
+
+
+def cutoffs_for(lockout: Lockout, cutoffs: Sequence[Cutoff]) -> list[Cutoff]:
+    """Returns those of a kind's cutoffs that this lockout includes."""
+    return [cutoff for cutoff in cutoffs if cutoff.applies(lockout)]
 
 
 @dataclass(frozen=True)

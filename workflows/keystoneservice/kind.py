@@ -3,7 +3,13 @@
 from dataclasses import replace
 from functools import partial
 
-from workflows.access.cutoffs import DISABLE_ENDPOINTS, DISABLE_USER, REVOKE_CREDENTIALS, WITHDRAW_ROLES
+from workflows.access.cutoffs import (
+    DISABLE_ENDPOINTS,
+    DISABLE_PROJECT,
+    DISABLE_USER,
+    REVOKE_CREDENTIALS,
+    WITHDRAW_ROLES,
+)
 from workflows.api import kinds
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.declaration.kind import Identity, OrderKind
@@ -62,5 +68,5 @@ KIND = OrderKind(
     removal=Removal("remove_registration", (AWAIT_CONSUMERS, Delete(sweep.ALL), RELEASE_CLAIMS), when_frozen=True),
     rotation=ROTATION,
     credential=rotation.live_credential,
-    cutoffs=(DISABLE_USER, REVOKE_CREDENTIALS, WITHDRAW_ROLES, DISABLE_ENDPOINTS),
+    cutoffs=(DISABLE_USER, REVOKE_CREDENTIALS, WITHDRAW_ROLES, DISABLE_ENDPOINTS, DISABLE_PROJECT),
 )

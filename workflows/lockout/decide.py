@@ -16,9 +16,10 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from workflows.api.controlplane import PAUSED, ControlPlane, is_paused
-from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase, Report, version_of
+from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase, Report, project_entry, version_of
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind
+from workflows.declaration.references import Spec
 from workflows.reconcile.conditions import READY
 from workflows.reconcile.gates import ACCESS_REVOKED, Gate
 from workflows.reconcile.order import OrderRef
@@ -34,11 +35,14 @@ FIRST_PAUSE = 0.5
 _LONGEST_PAUSE = 60.0
 """Passes are repeated at least this often, because no event shows that OpenBao or a database is back."""
 _SAME_FAULT_SECONDS = 15.0
-"""How long an undo waits for an order with the same fault as before, which it may only pass on its way to Ready."""
+"""How long an undo waits for an order with a fault that is expected to stay. It may still be on its way to Ready."""
+_NOT_ALLOWED = "NotAllowed"
+"""The end of each reason with which a step reports that the plane does not allow a role, a group or the like."""
 _ALL_KINDS = "all kinds"
 _ORDERS = "the orders"
 _MOST_RECORDED = 1000
 """The most orders that one annotation lists, which bounds the size of the Lease."""
+_MOST_PROJECTS = 300
 
 
 @dataclass(frozen=True)
@@ -49,11 +53,18 @@ class TenantOrder:
     ref: OrderRef
     plane: ControlPlane
     meta: Meta
+    spec: Spec
     conditions: tuple[Condition, ...]
 
     @property
     def title(self) -> str:
         return f"{self.ref.kind} {self.ref.name}"
+
+    @property
+    def needs(self) -> set[str]:
+        """The titles of the orders that its spec names, such as its user."""
+        named = (reference for reference in self.kind.references if not reference.target_fields)
+        return {f"{reference.target.kind} {reference.source_key(self.spec)[0]}" for reference in named}
 
     @property
     def version(self) -> str:
@@ -145,6 +156,12 @@ def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     return frozenset(faults[:_MOST_RECORDED])
 
 
+def disabled_projects(lockout: Lockout, accesses: Sequence[Access]) -> frozenset[str]:
+    """Returns the record of the projects that the lockout has disabled, including those of this pass."""
+    entries = [project_entry(access) for access in accesses if access.project_id]
+    return frozenset(list(dict.fromkeys([*sorted(lockout.projects), *entries]))[:_MOST_PROJECTS])
+
+
 def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
     """Returns the report after a pass that takes access away. `tenant` must have been read before that pass."""
     # An order that is created later is refused from its start, and must not reopen the phase.
@@ -154,11 +171,13 @@ def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now
     return _entering(report, phase, now).listing(entries)
 
 
-def after_giving_back(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
+def after_giving_back(
+    lockout: Lockout, report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime
+) -> Report:
     """Returns the report after a pass that gives access back."""
     # The orders' status has to show the lockout first, or a status from before it would count as restored.
     waits = [wait for wait in _not_yet_stopped(tenant, _age(report, now)) if wait.pending]
-    entries = [*accesses, *waits]
+    entries = [*accesses, *_projects_without_child(lockout, accesses), *waits]
     phase = LockoutPhase.GIVING_BACK if any(entry.pending for entry in entries) else LockoutPhase.RESTORING
     return _entering(report, phase, now).listing(entries)
 
@@ -166,7 +185,8 @@ def after_giving_back(report: Report, accesses: Sequence[Access], tenant: Tenant
 def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datetime) -> Report:
     """Returns the report while the orders become Ready again. It has the earlier entries, and one for each order."""
     entries = [entry for entry in report.accesses if entry.what not in (WHOLE_ORDER, _ORDERS)]
-    orders = [_restored(lockout, order, _age(report, now)) for order in tenant.orders]
+    left_disabled = {entry.order for entry in entries if entry.final}
+    orders = [_restored(lockout, order, left_disabled, _age(report, now)) for order in tenant.orders]
     if tenant.unread:
         orders.append(_of_cluster(f"they replace their credentials once their cluster is reached: {tenant.unread}"))
     if _age(report, now) > RESTORED_SECONDS:
@@ -177,11 +197,14 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
 
 
 def without_plane(lockout: Lockout, report: Report, now: datetime) -> Report:
-    """Returns the final report for a namespace without a ControlPlane, whose servers and logins are then unknown.
+    """Returns the report for a namespace without a ControlPlane, whose servers and logins are then unknown.
 
-    The lockout still applies to a plane that is created there later.
+    The request still applies to a plane that is created there later.
     """
     message = f"namespace {lockout.plane_namespace} has no ControlPlane"
+    if report.phase is LockoutPhase.GIVING_BACK:
+        # The undo must not end, because that deletes the Lease while users may still be disabled.
+        return report.model_copy(update={"trouble": message})
     entry = Access(order=_ALL_KINDS, what="all access", final=True, message=message)
     return _entering(report, LockoutPhase.RESTORED if lockout.undo else LockoutPhase.TAKEN, now).listing([entry])
 
@@ -219,14 +242,40 @@ def _not_yet_stopped(tenant: Tenant, waited: float) -> list[Access]:
     ]
 
 
-def _restored(lockout: Lockout, order: TenantOrder, waited: float) -> Access:
-    """Returns the report's entry for one order after an undo: done, still awaited, or given up with a cause."""
+def _projects_without_child(lockout: Lockout, accesses: Sequence[Access]) -> list[Access]:
+    """Returns an entry for each project that the lockout has disabled, and that a pass of the undo has not found."""
+    found = {access.project_id for access in accesses}
+    unfinished = {access.order for access in accesses if access.pending}
+    return [
+        Access(
+            order=order,
+            what=f"project {project_id}",
+            final=True,
+            message="Its order was deleted during the lockout. If the project was retained, it is still disabled:"
+            f" `openstack project set --enable {project_id}`",
+        )
+        for project_id, order in lockout.disabled_projects.items()
+        if project_id not in found and order not in unfinished
+    ]
+
+
+def _restored(lockout: Lockout, order: TenantOrder, left_disabled: set[str], waited: float) -> Access:
+    """Returns the report's entry for one order after an undo: done, still awaited, or given up with a cause.
+
+    left_disabled  the titles of the orders with a user, project or endpoint that the undo has not enabled
+    """
     entry = Access(order=order.title, what=WHOLE_ORDER)
     if order.complete:
         return entry.model_copy(update={"done": True})
     if obstacle := _obstacle(lockout, order):
         return entry.model_copy(update={"final": True, "message": obstacle})
-    if order.fault_key in (lockout.unready or ()) and waited > _SAME_FAULT_SECONDS:
+    if order.reports_lockout or waited <= _SAME_FAULT_SECONDS:
+        return entry.model_copy(update={"message": order.cause})
+    # The lockout has withdrawn a role that had outlasted the plane's consent, and the order cannot grant it again.
+    lacks_consent = any(condition.reason.endswith(_NOT_ALLOWED) for condition in order.own_conditions)
+    if lacks_consent or left_disabled & {order.title, *order.needs}:
+        return entry.model_copy(update={"final": True, "message": order.cause})
+    if order.fault_key in (lockout.unready or ()):
         return entry.model_copy(update={"done": True, "message": f"It was not Ready before either. {order.cause}"})
     return entry.model_copy(update={"message": order.cause})
 

@@ -6,7 +6,7 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli.doctor.check import Check, ok, warn
 from worker.cli.orders import age
 from worker.cli.plane.names import place, some
-from workflows.api.kinds import LEASE
+from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import LABELS, Lockout, LockoutPhase
 
 AREA = "orders"
@@ -14,14 +14,22 @@ AREA = "orders"
 
 async def checks(management: Cluster) -> list[Check]:
     leases = (await management.list(LEASE, labels=LABELS))["items"]
-    return [
-        _check(lockout) for lockout in map(Lockout.of, leases) if lockout and lockout.phase is not LockoutPhase.RESTORED
+    lockouts = [
+        lockout for lockout in map(Lockout.of, leases) if lockout and lockout.phase is not LockoutPhase.RESTORED
     ]
+    if not lockouts:
+        return []
+    # A Lease in any other namespace may be a tenant's invention.
+    planes = (await management.list(CONTROL_PLANE, metadata_only=True))["items"]
+    plane_namespaces = {plane["metadata"]["namespace"] for plane in planes}
+    return [_check(lockout) for lockout in lockouts if lockout.plane_namespace in plane_namespaces]
 
 
 def _check(lockout: Lockout) -> Check:
     tenant = place(lockout.namespace, lockout.cluster)
     command = f"c5c3-orders revoke {tenant}" + (" --undo" if lockout.undo else "")
+    if lockout.covers_projects and not lockout.undo:
+        command += " --disable-projects"
     subject = f"`{command}` was run {age(lockout.since)} ago for the planes in {lockout.plane_namespace}"
     if lockout.report is None:
         return warn(AREA, f"{subject}, and no worker has answered", "check the watcher's and the worker's log")
@@ -30,4 +38,4 @@ def _check(lockout: Lockout) -> Check:
         return warn(AREA, f"{subject}, and is not complete: {problem}", f"run it again for the details: {command}")
     if lockout.undo:
         return ok(AREA, f"{subject}, and the access is being given back")
-    return warn(AREA, f"{subject}, and the access has ended", f"to give it back: {lockout.undo_command}")
+    return warn(AREA, f"{subject}, and the ordered access has ended", f"to give it back: {lockout.undo_command}")

@@ -16,6 +16,7 @@ from activities.lockout.owners import find_orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone
 from worker.cli.plane.names import place, some
+from worker.cli.revoke.projects import Project, read_projects
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import NAMESPACE_LABEL, Lockout
@@ -30,12 +31,14 @@ class Plan:
     request   the lockout to write
     recorded  the lockout that is there already
     orders    the orders that have children there
+    projects  the projects of those orders, if the request is to disable them
     """
 
     request: Lockout
     recorded: Lockout | None
     planes: tuple[ControlPlane, ...]
     orders: tuple[OrderRef, ...]
+    projects: tuple[Project, ...]
 
     @property
     def applies(self) -> bool:
@@ -44,7 +47,14 @@ class Plan:
 
 
 async def plans(
-    management: Cluster, registry: Registry, namespace: str, cluster: str, plane: str, *, undo: bool
+    management: Cluster,
+    registry: Registry,
+    namespace: str,
+    cluster: str,
+    plane: str,
+    *,
+    undo: bool,
+    disable_projects: bool,
 ) -> list[Plan]:
     """Returns what `revoke` will do: one `Plan` for each namespace whose ControlPlanes give the tenant access.
 
@@ -56,12 +66,16 @@ async def plans(
     listed = await management.list(CONTROL_PLANE, named_namespace)
     planes = [ControlPlane.model_validate(raw) for raw in listed["items"]]
     leases = await management.list(LEASE, named_namespace, labels={NAMESPACE_LABEL: namespace})
-    lockouts = list(filter(None, map(Lockout.of, leases["items"])))
+    # A Lease in any other namespace may be a tenant's invention. So a lockout without a plane has to be named.
+    trusted = {named_namespace, *(other.namespace for other in planes)}
+    lockouts = [
+        lockout for lockout in map(Lockout.of, leases["items"]) if lockout and lockout.plane_namespace in trusted
+    ]
     recorded = {lockout.plane_namespace: lockout for lockout in lockouts if lockout.cluster == cluster}
 
     plane_namespaces = {other.namespace for other in planes if plane in ("", other.key, other.metadata.name)}
-    if not plane or named_namespace:
-        plane_namespaces.update(recorded)  # a lockout outlasts its plane
+    if named_namespace:
+        plane_namespaces.update(recorded)
     if not plane_namespaces:
         hint = f". The planes are {some([other.key for other in planes])}" if planes else ""
         raise NotDone(f"there is no ControlPlane {plane}".rstrip() + hint)
@@ -71,13 +85,24 @@ async def plans(
     for plane_namespace in sorted(plane_namespaces):
         before = recorded.get(plane_namespace)
         since = before.since if before and before.undo == undo else now  # a repeated request keeps its date
+        has_disabled_projects = before is not None and before.closed and before.covers_projects
         request = Lockout(
-            plane_namespace=plane_namespace, namespace=namespace, cluster=cluster, undo=undo, since=since, requested=now
+            plane_namespace=plane_namespace,
+            namespace=namespace,
+            cluster=cluster,
+            undo=undo,
+            disable_projects=disable_projects or has_disabled_projects,
+            since=since,
+            requested=now,
         )
         beside = tuple(other for other in planes if other.namespace == plane_namespace)
-        searches = [find_orders(management, kind, request, with_traces=False) for kind in registry if kind.cutoffs]
+        searches = [find_orders(management, kind, request, with_traces=False) for kind in registry]
         by_kind = await asyncio.gather(*searches)
-        all_plans.append(Plan(request, before, beside, tuple(order for orders in by_kind for order in orders)))
+        orders = tuple(order for of_kind in by_kind for order in of_kind)
+        projects: tuple[Project, ...] = ()
+        if request.disable_projects and not undo and orders:
+            projects = await read_projects(management, registry, plane_namespace, orders, planes)
+        all_plans.append(Plan(request, before, beside, orders, projects))
     if applying := [plan for plan in all_plans if plan.applies]:
         return applying
     raise NotDone(_unknown(namespace, cluster, planes, lockouts))

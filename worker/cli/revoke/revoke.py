@@ -1,7 +1,7 @@
 """Prints the plan, asks for a confirmation, writes the requests, and follows the worker's reports.
 
 A request is a Lease in the plane's namespace. It stays, so the worker carries it out also after a timeout or
-an interruption.
+an interruption. A request that fails in one namespace does not stop those in the others.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import asyncio
 import sys
 import time
 from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
 from rich.text import Text
 
@@ -21,15 +22,26 @@ from worker.cli.errors import NotDone, complain, plain
 from worker.cli.plane.names import place
 from worker.cli.reach import Reach
 from worker.cli.revoke.plan import Plan, elsewhere, plans
+from worker.cli.revoke.projects import Project
 from workflows.api.kinds import LEASE
 from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase
 from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
+from workflows.declaration.steps import cutoffs_for
 
 _POLL_SECONDS = 0.5
 _UNANSWERED_SECONDS = 15.0
 _STATE_WIDTH = 11
 _NO_WORKER = "no worker has answered. The request is recorded, and `c5c3-orders doctor` checks watcher and worker"
+_NO_PLANE = "it has no ControlPlane. The request is recorded, and is carried out once there is one"
+
+_TOKENS = "Earlier tokens may work until the caches of Keystone and the services expire, by default within 15 minutes."
+_OTHER_ROLES = (
+    "Roles that no order has made still work, such as those that people were given by hand. `c5c3-orders audit` lists"
+    " them, and --disable-projects locks everybody out of the projects that the orders have made."
+)
+_OTHER_ROLES_ELSEWHERE = "Roles that no order has made still work on every project that is enabled."
+_DELETIONS = "The tenant can delete its orders, and with them its data, until you remove its RoleBindings."
 
 
 class LockoutOutcome(Model):
@@ -37,7 +49,8 @@ class LockoutOutcome(Model):
 
     answered  a worker has reported on the request
     omitted   the number of accesses that the worker's report had no room for
-    trouble   why the worker's last pass failed
+    trouble   why the request or the worker's last pass has failed
+    projects  the projects of the namespace's orders, with `--disable-projects`
     """
 
     plane_namespace: str
@@ -46,23 +59,53 @@ class LockoutOutcome(Model):
     accesses: tuple[Access, ...] = ()
     omitted: int = 0
     trouble: str = ""
+    projects: tuple[Project, ...] = ()
 
 
 class Revoked(Model):
-    """The result of `revoke`. `complete` is True if all access has ended or, after `--undo`, is back."""
+    """The result of `revoke`.
+
+    complete  all ordered access has ended or, after `--undo`, is back
+    stays     sentences on the access that the command does not end
+    """
 
     namespace: str
     cluster: str
     undo: bool
     complete: bool
     lockouts: tuple[LockoutOutcome, ...]
+    stays: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class _Request:
+    """A plan's request, as it was read last. `failure` is why the command has stopped following it."""
+
+    plan: Plan
+    lockout: Lockout
+    failure: str = ""
+
+    @property
+    def is_open(self) -> bool:
+        return not (self.failure or self.lockout.settled)
 
 
 async def run(
-    reach: Reach, *, namespace: str, cluster: str, plane: str | None, undo: bool, yes: bool, timeout: float, output: str
+    reach: Reach,
+    *,
+    namespace: str,
+    cluster: str,
+    plane: str | None,
+    undo: bool,
+    disable_projects: bool,
+    yes: bool,
+    timeout: float,
+    output: str,
 ) -> int:
     management = (await reach.clusters()).management
-    planned = await plans(management, reach.registry, namespace, cluster, plane or "", undo=undo)
+    planned = await plans(
+        management, reach.registry, namespace, cluster, plane or "", undo=undo, disable_projects=disable_projects
+    )
     others = elsewhere(planned)
     # Only a recorded lockout can be undone.
     if undo:
@@ -73,19 +116,21 @@ async def run(
         if not yes:
             _confirm()
 
-    lockouts = [await _request(management, plan) for plan in planned]
-    lockouts = await _followed(management, lockouts, timeout)
+    requests = [await _request(management, plan) for plan in planned]
+    requests = await _followed(management, requests, timeout)
+    outcomes = tuple(map(_outcome, requests))
     result = Revoked(
         namespace=namespace,
         cluster=cluster or MANAGEMENT,
         undo=undo,
-        complete=all(map(_is_complete, lockouts)),
-        lockouts=tuple(map(_outcome, lockouts)),
+        complete=all(map(_is_complete, outcomes)),
+        lockouts=outcomes,
+        stays=() if undo else _stays(planned),
     )
     if output in show.DATA:
         show.data(result, output)
     else:
-        _show(result, lockouts, place(namespace, cluster), plane)
+        _show(result, requests, place(namespace, cluster), plane)
     return 0 if result.complete else 1
 
 
@@ -99,10 +144,11 @@ def _preview(registry: Registry, planned: Sequence[Plan], others: Sequence[str])
         if request.undo:
             lines.append(f"This gives {tenant} its access to {planes} back, with new credentials.")
             continue
-        lines.append(f"This ends the access of {tenant} to {planes}, and refuses its orders. No data is deleted.")
+        lines.append(f"This ends the access of {tenant} to {planes}, and refuses its orders. It deletes no data.")
         for order in plan.orders:
-            purposes = ", ".join(cutoff.purpose for cutoff in registry[order.kind].cutoffs)
+            purposes = ", ".join(cutoff.purpose for cutoff in cutoffs_for(request, registry[order.kind].cutoffs))
             lines.append(f"- {order.kind} {order.name}: {purposes}")
+        lines += [f"warning: {project.side_effect}" for project in plan.projects if project.also_locks_out]
         if any(request.namespace in (plane.namespace, *plane.spec.services.namespaces) for plane in plan.planes):
             lines.append(f"warning: {request.namespace} belongs to the plane itself, whose own services may stop")
     if others and not planned[0].request.undo:
@@ -118,7 +164,15 @@ def _confirm() -> None:
         raise NotDone("nothing was changed")
 
 
-async def _request(management: Cluster, plan: Plan) -> Lockout:
+async def _request(management: Cluster, plan: Plan) -> _Request:
+    try:
+        lockout = await _write(management, plan)
+    except ClusterError as error:
+        return _Request(plan, plan.request, f"the request could not be recorded: {error}")
+    return _Request(plan, lockout, "" if plan.planes else _NO_PLANE)
+
+
+async def _write(management: Cluster, plan: Plan) -> Lockout:
     """Writes the request as a Lease, and returns the lockout to follow."""
     request = plan.request
     recorded = plan.recorded
@@ -138,53 +192,83 @@ async def _request(management: Cluster, plan: Plan) -> Lockout:
     return request
 
 
-async def _followed(management: Cluster, lockouts: list[Lockout], timeout: float) -> list[Lockout]:
+async def _followed(management: Cluster, requests: list[_Request], timeout: float) -> list[_Request]:
     """Polls the lockouts until the worker has finished all, or until the timeout. Returns their last state."""
     began = time.monotonic()
     warned = False
-    while not all(lockout.settled for lockout in lockouts) and time.monotonic() - began < timeout:
+    while any(request.is_open for request in requests) and time.monotonic() - began < timeout:
         await asyncio.sleep(_POLL_SECONDS)
-        lockouts = [lockout if lockout.settled else await _reread(management, lockout) for lockout in lockouts]
-        is_unanswered = any(lockout.report is None for lockout in lockouts)
+        requests = [await _reread(management, request) if request.is_open else request for request in requests]
+        is_unanswered = any(request.is_open and request.lockout.report is None for request in requests)
         if is_unanswered and not warned and time.monotonic() - began > _UNANSWERED_SECONDS:
             complain(f"still waiting: {_NO_WORKER}")
             warned = True
-    return lockouts
+    return requests
 
 
-async def _reread(management: Cluster, lockout: Lockout) -> Lockout:
+async def _reread(management: Cluster, request: _Request) -> _Request:
+    lockout = request.lockout
     try:
         lease = await management.get(LEASE, lockout.plane_namespace, lockout.name)
     except ClusterError as error:
-        if not error.transient:
-            raise
-        return lockout
+        return request if error.transient else replace(request, failure=str(error))
     current = Lockout.of(lease) if lease else None
     if current is None:
-        raise NotDone(f"Lease {lockout.plane_namespace}/{lockout.name} with the request was deleted. Run this again")
+        return replace(request, failure=f"Lease {lockout.name} with the request was deleted. Run this again")
     if current.undo != lockout.undo:
-        raise NotDone(f"another `c5c3-orders revoke{' --undo' if current.undo else ''}` has replaced this request")
-    return current
+        other = "c5c3-orders revoke --undo" if current.undo else "c5c3-orders revoke"
+        return replace(request, failure=f"another `{other}` has replaced this request")
+    return replace(request, lockout=current)
 
 
-def _is_complete(lockout: Lockout) -> bool:
+def _is_complete(outcome: LockoutOutcome) -> bool:
     """True if the worker has finished without an error, and every access has ended or is back."""
-    report = lockout.report
-    if report is None or not lockout.settled or report.trouble:
+    if outcome.trouble or outcome.phase not in (LockoutPhase.TAKEN, LockoutPhase.RESTORED):
         return False
     # A long report omits entries, but lists the unfinished ones first.
-    return all(access.done for access in report.accesses)
+    return all(access.done for access in outcome.accesses)
 
 
-def _outcome(lockout: Lockout) -> LockoutOutcome:
-    if lockout.report is None:
-        return LockoutOutcome(plane_namespace=lockout.plane_namespace, phase=lockout.phase)
-    reported = lockout.report.model_dump(include={"phase", "accesses", "omitted", "trouble"})
-    return LockoutOutcome(plane_namespace=lockout.plane_namespace, answered=True, **reported)
+def _outcome(request: _Request) -> LockoutOutcome:
+    lockout = request.lockout
+    report = lockout.report
+    outcome = LockoutOutcome(
+        plane_namespace=lockout.plane_namespace,
+        phase=lockout.phase,
+        trouble=request.failure,
+        projects=request.plan.projects,
+    )
+    if report is None or request.failure:  # after a failure, an earlier report may no longer be true
+        return outcome
+    accesses = (*report.accesses, *_overlooked(request.plan.projects, lockout))
+    reported = {"answered": True, "accesses": accesses, "omitted": report.omitted, "trouble": report.trouble}
+    return outcome.model_copy(update=reported)
 
 
-def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str | None) -> None:
-    if not lockouts:
+def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[Access]:
+    """Returns an entry for each project that was to be disabled, and that the finished lockout has not reported."""
+    if lockout.report is None or not lockout.settled or lockout.report.omitted:
+        return []
+    reported = {(access.order, access.what) for access in lockout.report.accesses}
+    message = "The worker has not disabled it. Either its order was deleted meanwhile, or the worker is too old."
+    return [
+        Access(order=project.order, what=project.title, final=True, message=message)
+        for project in projects
+        if project.made
+        and (project.order, project.title) not in reported
+        and project.id not in lockout.disabled_projects
+    ]
+
+
+def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
+    """Returns a sentence for each sort of access that the lockout does not end."""
+    disables_projects = all(plan.request.disable_projects for plan in planned)
+    enabled = [project.exemption for plan in planned for project in plan.projects if not project.made]
+    return (*enabled, _OTHER_ROLES_ELSEWHERE if disables_projects else _OTHER_ROLES, _TOKENS, _DELETIONS)
+
+
+def _show(result: Revoked, requests: Sequence[_Request], tenant: str, plane: str | None) -> None:
+    if not requests:
         print(f"{tenant} is not revoked. If its Lease was deleted by hand, revoke it again and then undo that.")
         return
     accesses = [access for outcome in result.lockouts for access in outcome.accesses]
@@ -193,10 +277,17 @@ def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str 
     if omitted := sum(outcome.omitted for outcome in result.lockouts):
         print(f"and {omitted} more")
     for outcome in result.lockouts:
-        problem = outcome.trouble if outcome.answered else _NO_WORKER
-        if problem:
-            complain(f"error: {outcome.plane_namespace}: {problem}")
-    print(plain(_conclusion(result, lockouts, tenant, plane)))
+        if outcome.trouble or not outcome.answered:
+            complain(f"error: {outcome.plane_namespace}: {outcome.trouble or _NO_WORKER}")
+    print(plain(_conclusion(result, requests, tenant)))
+    if result.undo or all(request.failure for request in requests):
+        return
+    print("What stays:")
+    for sentence in result.stays:
+        print(plain(f"- {sentence}"))
+    print(
+        plain(f"To give the access back: {requests[0].lockout.undo_command}" + (f" --plane {plane}" if plane else ""))
+    )
 
 
 def _show_access(access: Access, *, undo: bool) -> None:
@@ -217,10 +308,13 @@ def _state(access: Access, *, undo: bool) -> str:
     return "ended" if access.done else "not ended"
 
 
-def _conclusion(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str | None) -> str:
-    if not all(lockout.settled for lockout in lockouts):
+def _conclusion(result: Revoked, requests: Sequence[_Request], tenant: str) -> str:
+    if any(request.is_open for request in requests):
         return "Timed out. The request stays, and the worker goes on with it. Run the command again to wait for that."
+    if failed := [request.lockout.plane_namespace for request in requests if request.failure]:
+        state = "is not back" if result.undo else "may not have ended"
+        return f"The access of {tenant} to the planes in {', '.join(failed)} {state}."
+    end = "." if result.complete else ", except as listed above."
     if result.undo:
-        return f"{tenant} has its access back" + ("." if result.complete else ", except as listed above.")
-    ended = f"The access of {tenant} has ended" + ("." if result.complete else ", except as listed above.")
-    return f"{ended} To give it back: {lockouts[0].undo_command}" + (f" --plane {plane}" if plane else "")
+        return f"{tenant} has its access back{end}"
+    return f"The access that {tenant} has ordered has ended{end}"

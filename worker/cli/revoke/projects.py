@@ -1,0 +1,104 @@
+"""Finds the projects that `revoke --disable-projects` disables or leaves enabled, and the other tenants that use them.
+
+It reads K-ORC's Projects. An order of another namespace uses a project if its child imports the same id.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from activities.clients.errors import NotServed
+from activities.clients.kube.cluster import Cluster
+from worker.cli.plane.names import place
+from workflows.access import projects
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_PROJECT
+from workflows.api.meta import Model
+from workflows.declaration.kind import Registry
+from workflows.keystone import adoption
+from workflows.reconcile.naming import order_named
+from workflows.reconcile.observed import child_of
+from workflows.reconcile.order import OrderRef
+
+
+class Project(Model):
+    """The project of one of the namespace's orders.
+
+    order           such as `KeystoneProject shop`
+    made            an order of the namespace has made it, so it is disabled
+    also_locks_out  the other namespaces whose orders use it, if it is disabled
+    """
+
+    order: str
+    name: str
+    id: str
+    made: bool
+    also_locks_out: tuple[str, ...] = ()
+
+    @property
+    def title(self) -> str:
+        return projects.title(self.name)
+
+    @property
+    def side_effect(self) -> str:
+        return f"disabling {self.title} also locks out the orders of {', '.join(self.also_locks_out)}"
+
+    @property
+    def exemption(self) -> str:
+        return f"Project {self.name} ({self.id}) is not disabled, because {self.order} has not made it."
+
+
+async def read_projects(
+    management: Cluster,
+    registry: Registry,
+    plane_namespace: str,
+    orders: Sequence[OrderRef],
+    planes: Sequence[ControlPlane],
+) -> tuple[Project, ...]:
+    """Returns the projects of these orders, whose children are in `plane_namespace`.
+
+    planes  all planes that the command has read, because several may share one Keystone
+    """
+    used: list[tuple[OrderRef, Child]] = []
+    for namespace in sorted({plane_namespace, *(plane.namespace for plane in planes)}):
+        try:
+            listed = await management.list(KORC_PROJECT, namespace)
+        except NotServed:
+            return ()
+        for raw in listed["items"]:
+            child = child_of(KORC_PROJECT, raw)
+            used += [(order, child) for order in _orders_of(child, registry) if child.status.id]
+
+    labelled = {(order.kind, order.labelled_cluster, order.namespace, order.name) for order in orders}
+    own, others = [], []
+    for order, child in used:
+        is_own = (order.kind, order.cluster, order.namespace, order.name) in labelled
+        if is_own and child.metadata.namespace == plane_namespace:
+            own.append((order, child))
+        elif not is_own:
+            others.append((order, child))
+
+    made_ids = {child.status.id for _, child in own if projects.is_made(child)}
+    tenants = {place(order.namespace, order.cluster) for order, _ in own}
+    found = []
+    for order, child in own:
+        title = f"{order.kind} {order.name}"
+        project_id = child.status.id
+        if projects.is_made(child):
+            users = {place(other.namespace, other.cluster) for other, its in others if its.status.id == project_id}
+            name = adoption.name_of(child)
+            locked_out = tuple(sorted(users - tenants))
+            found.append(Project(order=title, name=name, id=project_id, made=True, also_locks_out=locked_out))
+        elif project_id not in made_ids:
+            name = str(child.status.resource.get("name") or project_id)
+            found.append(Project(order=title, name=name, id=project_id, made=False))
+    return tuple(found)
+
+
+def _orders_of(child: Child, registry: Registry) -> Iterator[OrderRef]:
+    """Yields the order whose project the child stands for. A probe has no such order."""
+    for kind in registry:
+        order = order_named(kind.name, child.metadata.labels, at_home=not kind.on_targets)
+        if order and child.metadata.name == kind.marks(order, "").prefix + projects.SUFFIX:
+            yield order

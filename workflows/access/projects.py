@@ -1,0 +1,70 @@
+"""Decides on an order's project during a lockout with `--disable-projects`.
+
+Keystone issues no token for a disabled project, whoever has a role on it. Only a project that the order has made is
+disabled, also if it is retained. An existing project is never changed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from workflows.access import disabling
+from workflows.access.disabling import Before
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_PROJECT
+from workflows.api.lockout import Lockout
+from workflows.children.manifests import Manifests
+from workflows.children.progress import Progress, impossible
+from workflows.keystone import adoption, korc
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.observed import Seen
+
+SUFFIX = "project"
+"""The end of the child's name, in both kinds of orders that have a project."""
+_NO_LOGIN = "c5c3-let-go"
+"""The login that `detach_without_login` gives to a child whose project may be foreign."""
+
+
+def decide_project(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+    """Disables the project that the order has made, or enables it again for an undo."""
+    return disabling.without_helpers(_decide(children, lockout, seen), children, seen)
+
+
+def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+    project = children.own(KORC_PROJECT, SUFFIX, seen)
+    if project is None or not is_made(project):
+        return Progress()
+    what = title(adoption.name_of(project))
+
+    if lockout.undo:
+        # The child's record is removed once the project is enabled. The lockout's record keeps it in the report.
+        is_recorded = disabling.recorded(project) is not None or project.status.id in lockout.disabled_projects
+        if project.deleting or not (is_recorded or adoption.declares_disabled(project)):
+            return Progress()
+        return _with_id(disabling.decide_enabled(what, project, children, seen), project)
+
+    if keystone_name_key(adoption.name_of(project)) == keystone_name_key(children.plane.admin_project):
+        return impossible(
+            what, "It is the project of the plane's own admin, and the plane would be locked out with it."
+        )
+    progress = disabling.decide_disabled(what, project, children, lockout, seen)
+    return _with_id(progress, project) if disabling.recorded(project) is Before.ENABLED else progress
+
+
+def is_made(project: Child) -> bool:
+    """True if the child manages a project that its order has made, or that K-ORC may still make."""
+    if not adoption.is_managed(project):
+        return False
+    if project.spec["cloudCredentialsRef"]["secretName"] == _NO_LOGIN:
+        return False
+    return bool(project.status.id) or korc.may_recover(project)
+
+
+def title(name: str) -> str:
+    """Returns the `what` of a project's entry in a report."""
+    return f"project {name}"
+
+
+def _with_id(progress: Progress, project: Child) -> Progress:
+    accesses = tuple(access.model_copy(update={"project_id": project.status.id}) for access in progress.accesses)
+    return replace(progress, accesses=accesses)
