@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 
 import pytest
 
 from deploy.local import kube
+from deploy.local.parts import planes
 from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.stage import LEASES, condition, until
 from tests.support.stack.vhosts import needs_broker
@@ -14,9 +16,17 @@ from tests.support.stack.vhosts import needs_broker
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 
 
-async def test_revoke_invalidates_every_credential_and_undo_delivers_new_ones(real_stack, tmp_path):
-    async with whole_tenant(real_stack, tmp_path) as tenant:
+async def test_revoke_ends_all_access_across_a_restart_and_undo_delivers_new_credentials(real_stack, tmp_path):
+    keystone = real_stack.keystone
+    async with whole_tenant(real_stack, tmp_path) as tenant, keystone.member_of(planes.GROUP) as person:
         user = tenant.identity.user
+        project_id = (await tenant.identity.project.status())["projectID"]
+        (row,), (role,) = await keystone.users(name=person[0]), await keystone.roles("member")
+        await keystone.assign(row["id"], project_id, role["id"])
+
+        async def person_logs_in():
+            return bool(await keystone.login(*person, project=tenant.identity.name))
+
         await tenant.shell.run(f"c5c3-orders pause {user.workflow_id}")
         await tenant.vhost.send("kept")
         before = await tenant.delivered()
@@ -28,8 +38,17 @@ async def test_revoke_invalidates_every_credential_and_undo_delivers_new_ones(re
         for order in tenant.orders:
             assert "AccessRevoked" in {each["reason"] for each in (await order.status())["conditions"]}
 
+        assert await person_logs_in()
+
+        await keystone.request("PUT", f"/projects/{project_id}/tags/incident")
+        async with real_stack.without("worker", "watcher"):
+            await tenant.shell.run("! c5c3-orders revoke team-a --yes --disable-projects --timeout 1s")
+        await until(person_logs_in, lambda logs_in: not logs_in)
+        await asyncio.gather(*(order.resync() for order in tenant.orders))
+        assert await tenant.accepted(await tenant.delivered()) == set()
+
         by_hand = {"user": {"enabled": True}}
-        await real_stack.keystone.request("PATCH", f"/users/{(await user.status())['userID']}", by_hand)
+        await keystone.request("PATCH", f"/users/{(await user.status())['userID']}", by_hand)
         await tenant.revoke()
         assert await tenant.accepted(before) == set()
 
@@ -37,6 +56,8 @@ async def test_revoke_invalidates_every_credential_and_undo_delivers_new_ones(re
         assert await tenant.accepted(await tenant.delivered()) == set(before)
         assert await tenant.accepted(before) == set()
         assert (await tenant.has_role(), await tenant.is_in_catalog()) == (True, True)
+        assert await person_logs_in()
+        assert "incident" in (await keystone.request("GET", f"/projects/{project_id}/tags"))["tags"]
         assert await tenant.vhost.receive() == "kept"
         await until(user.live, lambda live: condition(live, "Ready")["reason"] == "Paused")
 

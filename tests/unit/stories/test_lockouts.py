@@ -3,6 +3,7 @@
 import asyncio
 import io
 import json
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -13,22 +14,33 @@ from activities.lockout.activity import Enforcer
 from activities.lockout.passes import Passes
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
+from tests.support.tenants import prefix
 from tests.support.world import run
 from worker.cli.doctor import lockouts as doctor
 from worker.cli.errors import NotDone
 from worker.cli.revoke import revoke
 from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import CONTROL_PLANE, KORC_USER, LEASE
-from workflows.api.lockout import LABELS, Lockout, LockoutPhase
+from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
+from workflows.api.lockout import LABELS, REPORT, Lockout, LockoutPhase, Report
+from workflows.keystone.adoption import is_tag
 from workflows.lockout.contract import LeaseRef
+from workflows.lockout.decide import RESTORED_SECONDS
 from workflows.registry import REGISTRY
 
 
 async def command(story, namespace="team-a", **options):
     """Runs `revoke`, by default without waiting. Returns the exit code."""
     reach = SimpleNamespace(registry=REGISTRY, clusters=AsyncMock(return_value=story.world.clusters))
-    given = {"cluster": "", "plane": None, "undo": False, "yes": True, "timeout": 0, "output": "text"}
-    return await revoke.run(reach, namespace=namespace, **(given | options))
+    given = {"cluster": "", "plane": None, "undo": False, "disable_projects": False, "yes": True, "output": "text"}
+    return await revoke.run(reach, namespace=namespace, **({"timeout": 0} | given | options))
+
+
+async def followed(story, **options):
+    """Runs `revoke` while the worker carries it out. Returns the exit code."""
+    waiting = asyncio.create_task(command(story, timeout=600, **options))
+    await asyncio.sleep(1)
+    await settle(story)
+    return await waiting
 
 
 async def recorded(story):
@@ -211,6 +223,161 @@ async def test_lockout_lease_forged_in_the_tenants_namespace_is_ignored(story):
     forged = lockout.model_copy(update={"undo": True}).lease()
     forged["metadata"]["namespace"] = story.tenant
     assert Lockout.of(await story.admin.create(LEASE, forged)) is None
+
+
+@story_test
+async def test_invented_lockout_in_a_namespace_without_a_plane_counts_only_if_it_is_named(story, capsys):
+    now = datetime.now(UTC)
+    invented = Lockout(plane_namespace=story.tenant, namespace="team-a", since=now, requested=now).lease()
+    invented["metadata"]["annotations"][REPORT] = Report(requested=now, phase=LockoutPhase.TAKEN, entered=now).text
+    lease = await story.admin.create(LEASE, invented)
+    assert await doctor.checks(story.admin) == []
+    assert await followed(story) == 0
+    assert await story.admin.get(LEASE, story.tenant, lease["metadata"]["name"]) == lease
+
+    assert await command(story, plane=f"{story.tenant}/cp", timeout=600) == 1
+    assert "it has no ControlPlane. The request is recorded" in capsys.readouterr().err
+
+
+@story_test
+async def test_request_that_is_refused_for_one_plane_does_not_stop_the_others(story, monkeypatch, capsys):
+    plane = await story.admin.get(CONTROL_PLANE, story.plane, "cp")
+    await story.admin.create(CONTROL_PLANE, {"metadata": {"namespace": "a-cloud", "name": "cp"}, "spec": plane["spec"]})
+    create = story.admin.create
+
+    async def refusing(kind, body):
+        if body["metadata"]["namespace"] == "a-cloud":
+            raise ClusterError("creating a Lease", 403, "Forbidden", "not allowed")
+        return await create(kind, body)
+
+    monkeypatch.setattr(story.admin, "create", refusing)
+    assert await followed(story) == 1
+    assert not await logs_in(story, "user")
+    printed = capsys.readouterr()
+    assert "error: a-cloud: the request could not be recorded" in printed.err
+    assert "The access of team-a to the planes in a-cloud may not have ended." in printed.out
+
+
+@story_test
+async def test_revoke_exits_with_1_if_an_access_cannot_be_ended(story, capsys):
+    admin = {"korc": {"adminCredential": {"userName": "one-user"}}}
+    await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"spec": admin})
+    assert await followed(story) == 1
+    assert await logs_in(story, "user")
+    printed = capsys.readouterr().out
+    assert "not ended  KeystoneUser one-user: user one-user" in printed
+    assert "has ended, except as listed above." in printed
+
+
+@story_test
+async def test_undo_keeps_its_lease_while_the_plane_is_missing(story):
+    await revoked(story)
+    await command(story, undo=True)
+    plane = await story.admin.get(CONTROL_PLANE, story.plane, "cp")
+    await story.admin.delete(CONTROL_PLANE, story.plane, "cp", plane["metadata"]["uid"])
+    await one_pass(story)
+    await asyncio.sleep(120)
+    lockout = await one_pass(story)
+    assert lockout.closed
+    assert "has no ControlPlane" in lockout.report.trouble
+
+
+@story_test
+async def test_undo_does_not_wait_for_the_orders_of_a_user_that_it_leaves_disabled(story):
+    await story.user_is_disabled()
+    await revoked(story)
+    began = datetime.now(UTC)
+    left = await undone(story)
+    assert left.keys() == {f"{ref.kind} {ref.name}" for ref in story.refs("one")} - {"KeystoneProject one-project"}
+    assert (datetime.now(UTC) - began).total_seconds() < RESTORED_SECONDS
+
+
+@story_test
+async def test_undo_reports_a_role_that_the_plane_no_longer_allows_as_not_back(story):
+    entry = {"namespace": story.tenant, "allowedRoles": ["reader"]}
+    await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
+    await story.turns(3)
+    await revoked(story)
+    assert (await undone(story))["KeystoneRoleAssignment one-role"].startswith("RoleNotAllowed")
+
+
+def project_row(story, name="one-project"):
+    return story.keystone.rows[story.keystone.id_of("Project", name)].fields
+
+
+@story_test
+async def test_projects_are_disabled_on_request_and_keep_their_tags_and_description(story):
+    def project():
+        row = project_row(story)
+        return row["enabled"], sorted(tag for tag in row["tags"] if not is_tag(tag)), row.get("description") or ""
+
+    project_row(story).update(tags=["gold"], description="By hand")
+    assert await followed(story) == 0
+    assert project() == (True, ["gold"], "By hand")
+    assert await followed(story, disable_projects=True) == 0
+    assert project() == (False, ["gold"], "By hand")
+
+    project_row(story).update(enabled=True, tags=["gold", "incident"])
+    assert await followed(story) == 0
+    assert project() == (False, ["gold", "incident"], "By hand")
+
+    project_row(story).update(tags=["checked"], description="")
+    assert await undone(story) == {}
+    assert project() == (True, ["checked"], "")
+    assert await logs_in(story, "credential")
+
+    await one_pass(story)
+    assert await followed(story) == 0
+    assert project() == (True, ["checked"], "")
+
+
+@story_test
+async def test_undo_leaves_a_project_disabled_that_an_administrator_had_disabled(story):
+    project_row(story)["enabled"] = False
+    assert await followed(story, disable_projects=True) == 0
+    assert "KeystoneProject one-project" in await undone(story)
+    assert not project_row(story)["enabled"]
+
+
+@story_test
+async def test_undo_names_a_disabled_project_whose_order_was_deleted(story):
+    project_id = story.keystone.id_of("Project", "one-project")
+    assert await followed(story, disable_projects=True) == 0
+    await story.delete("one")
+    await story.turns(20)
+    assert await followed(story, disable_projects=True) == 0
+    assert f"openstack project set --enable {project_id}" in (await undone(story))["KeystoneProject one-project"]
+
+
+@story_test
+async def test_command_names_imported_projects_and_the_other_namespaces_that_it_locks_out(story, capsys):
+    story.keystone.add("Project", "shared")
+    await story.order(story.service, account={"project": {"name": "shared"}, "roles": ["member"]})
+    await story.turns(20)
+    guest = story.part("one", "project").model_copy(update={"namespace": "team-b"})
+    imported = await story.admin.get(KORC_PROJECT, story.plane, f"{prefix(story.service)}project")
+    spec = {**imported["spec"], "import": {"id": story.keystone.id_of("Project", "one-project")}}
+    labels = REGISTRY[guest.kind].marks(guest, "").labels
+    meta = {"namespace": story.plane, "name": f"{prefix(guest)}project", "labels": labels}
+    await story.admin.create(KORC_PROJECT, {"metadata": meta, "spec": spec})
+    await story.others_act()
+
+    assert await followed(story, disable_projects=True) == 0
+    assert project_row(story, "shared").get("enabled", True)
+    printed = capsys.readouterr()
+    assert "warning: disabling project one-project also locks out the orders of team-b" in printed.err
+    assert "is not disabled, because KeystoneService billing has not made it" in printed.out
+
+
+def without_projects(cutoffs, orders):
+    return [(cutoff, order) for cutoff in cutoffs for order in orders if cutoff.child != KORC_PROJECT]
+
+
+@story_test
+async def test_command_fails_if_the_worker_does_not_know_the_option_for_projects(story, monkeypatch, capsys):
+    monkeypatch.setattr("activities.lockout.passes.product", without_projects)
+    assert await followed(story, disable_projects=True) == 1
+    assert "not ended  KeystoneProject one-project: project one-project" in capsys.readouterr().out
 
 
 @story_test
