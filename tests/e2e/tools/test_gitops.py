@@ -64,6 +64,9 @@ async def test_every_kind_is_healthy_only_when_its_current_spec_is_ready(real_st
         assert health(live) == ("Healthy", condition(live, "Ready")["message"]), resource
         assert health(edited(live)) == UNREPORTED, resource
         assert health(without_status) == UNREPORTED, resource
+        for field in live["spec"].keys() & {"credentialGeneration", "passwordGeneration"}:
+            rotating = {**live, "spec": {**live["spec"], field: 7}}
+            assert health(rotating) == ("Progressing", f"It waits for {field} 7."), resource
         assert health(await as_created(real_stack, resource, without_status)) == UNREPORTED, resource
 
 
