@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from workflows.access.cutoffs import DISABLE_PROJECT
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.declaration.kind import Identity, OrderKind
@@ -28,4 +29,5 @@ KIND = OrderKind(
     ),
     inspection=in_keystone(_READY),
     removal=Removal("remove_project", (Delete((PROJECTS, *PROOFS)), RELEASE_CLAIMS)),
+    cutoffs=(DISABLE_PROJECT,),
 )
