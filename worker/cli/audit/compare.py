@@ -141,7 +141,8 @@ def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> 
 def _enabled_or_not(noun: str, owned: Owned, row: Row, inventory: Inventory) -> Iterator[AuditFinding]:
     enabled = row.get("enabled", True)
     lockout = inventory.lockout_of(owned.order)
-    if lockout is not None and noun in _DISABLED_BY_LOCKOUT:
+    is_made_project = noun == "project" and adoption.is_managed(owned.child)
+    if lockout is not None and (noun in _DISABLED_BY_LOCKOUT or (is_made_project and lockout.covers_projects)):
         if enabled and not lockout.undo:
             remedy = f"openstack {noun} set --disable {owned.child.status.id}"
             yield access.not_revoked(owned, f"{_named(noun, owned)} is enabled", remedy)
