@@ -896,7 +896,8 @@
           who: platform
           help: >-
             Correct the Secret that `spec.korc.adminCredential.passwordSecretRef` names. If the Secret is right and
-            Keystone accepts it again, run `c5c3-orders resync {order}`.
+            Keystone accepts it again, run `c5c3-orders resync {order}`. If Keystone has disabled the user as inactive,
+            give it the option `ignore_user_inactivity` and enable it, as `docs/how-to/planes.md` shows.
           in_message: true
         CredentialDrift:
           meaning: Keystone accepts the login, but it lacks the role `admin`.
