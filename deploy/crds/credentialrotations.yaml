@@ -24,6 +24,7 @@ spec:
         - {name: Ready, type: string, jsonPath: ".status.conditions[?(@.type=='Ready')].status"}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
         - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+        - {name: Message, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].message"}
       schema:
         openAPIV3Schema:
           description: >-

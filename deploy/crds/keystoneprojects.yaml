@@ -27,6 +27,7 @@ spec:
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
         # The first False condition names the cause. Ready's own reason would only be NotAllReady.
         - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+        - {name: Message, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].message"}
       schema:
         openAPIV3Schema:
           description: >-

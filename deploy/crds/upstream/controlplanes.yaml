@@ -23,6 +23,7 @@ spec:
         - {name: Release, type: string, jsonPath: .spec.openStackRelease}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
         - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+        - {name: Message, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].message"}
       schema:
         openAPIV3Schema:
           description: One OpenStack control plane. Orders name it, and its spec says which namespaces may order from it.

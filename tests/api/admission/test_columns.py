@@ -168,19 +168,20 @@ def test_kubectl_get_shows_the_expected_columns_and_cells(api: Api, namespace: s
 
         found = cells(api, path, status)
         assert found.pop("Age").endswith("s"), "Age is an age"
-        assert found.pop("Reason", None) is None
+        assert (found.pop("Reason"), found.pop("Message")) == (None, None)
         assert list(found.values()) == ["shown", *row]
 
 
 @pytest.mark.parametrize("kind", SHORT_NAMES)
 def test_the_wide_table_shows_why_an_order_is_not_ready(api: Api, namespace: str, kind: str) -> None:
     def false(type_: str, reason: str) -> Object:
-        return {**CONDITION, "type": type_, "status": "False", "reason": reason}
+        return {**CONDITION, "type": type_, "status": "False", "reason": reason, "message": f"Why {reason}."}
 
     done = {**CONDITION, "type": "FirstReady"}
     with stored(api, namespace, kind) as path:
         refused = [done, false("DeliveryReady", "DeliveryRefused"), false("Ready", "NotAllReady")]
-        assert cells(api, path, {"conditions": refused})["Reason"] == "DeliveryRefused"
+        row = cells(api, path, {"conditions": refused})
+        assert (row["Reason"], row["Message"]) == ("DeliveryRefused", "Why DeliveryRefused.")
         assert cells(api, path, {"conditions": [done, false("Ready", "Paused")]})["Reason"] == "Paused"
 
 
