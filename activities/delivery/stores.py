@@ -22,6 +22,7 @@ from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
 from workflows.children.removal import Removing
 from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES, STORE_GRACE, overdue_pushes
 from workflows.delivery.store import describe_deleted, describe_recheck, release
+from workflows.reconcile import settings
 from workflows.reconcile.observed import Seen, child_of, reference
 
 
@@ -47,6 +48,23 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
         return f"{named} is not ready (External Secrets has not reported on it yet)."
     fault = f"{named} is not ready (External Secrets: {ready.reason}: {ready.message})."
     return fault if _is_served(ctx, store) else f"{fault} {describe_recheck(store)}"
+
+
+async def backup_fault(ctx: StepContext) -> str:
+    """Returns why an optional backup cannot be made. It is empty if the store is ready, or backups are off."""
+    if not ctx.options.backup:
+        return ""
+    fault = await store_fault(ctx, ctx.plane.namespace)
+    if fault and await _is_missing(ctx, ctx.plane.namespace):
+        fault += f" Without OpenBao, the platform team turns the backup off ({settings.NO_BACKUP})."
+    return fault
+
+
+async def _is_missing(ctx: StepContext, namespace: str) -> bool:
+    try:
+        return await _read(ctx, namespace) is None
+    except NotServed:
+        return True
 
 
 async def is_being_deleted(ctx: StepContext, namespace: str) -> bool:

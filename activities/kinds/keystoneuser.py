@@ -53,7 +53,7 @@ async def provision_user(ctx: StepContext) -> Decision:
     order = UserOrder(ctx.inputs)
     if refused := check_not_reserved(order):
         return Decision(verdict=refused)
-    if ctx.options.backup and (fault := await stores.store_fault(ctx, ctx.plane.namespace)):
+    if fault := await stores.backup_fault(ctx):
         await stores.release_or_wake(ctx, ctx.plane.namespace)
         return Decision(verdict=not_ready(reasons.USER_READY, reasons.STORE_NOT_READY, fault))
     async with await ctx.projection(fill=with_password) as projection:

@@ -17,6 +17,7 @@ from workflows.api.openbao import CLIENT
 from workflows.controlplane import reasons
 from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
+from workflows.reconcile import settings
 from workflows.reconcile.decision import Act, Decision, write
 from workflows.reconcile.observed import Seen, mention
 from workflows.reconcile.verdict import Verdict, not_ready
@@ -63,7 +64,7 @@ def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
     """Reports that the secret store is missing. `unwritten` has the errors from writing the plane's own stores."""
     ref = plane.store_ref
     message = (
-        f"{ref['kind']} {ref['name']}, which has OpenBao's address, does not exist. Set the chart's planes.openBaoURL,"
+        f"{ref['kind']} {ref['name']}, which has OpenBao's address, does not exist. Set {settings.OPENBAO_URL},"
         f" or run `c5c3-orders openbao setup-eso-tenant {plane.namespace}`. {unwritten}"
     )
     return not_ready(_TYPE, reasons.WAITING_FOR_STORE, message.strip())

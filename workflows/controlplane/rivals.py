@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from workflows.api.controlplane import ControlPlane
 from workflows.controlplane import reasons
 from workflows.declaration.references import Spec
+from workflows.reconcile import settings
 from workflows.reconcile.naming import REFERENCE_LEASE
 from workflows.reconcile.observed import Body
 from workflows.reconcile.verdict import Verdict, not_ready
@@ -68,7 +69,7 @@ def reference_running(condition: str, lease: Body | None, now: datetime) -> Verd
         return None
     message = (
         f"CobaltCore renews the Lease {lease['metadata']['namespace']}/{REFERENCE_LEASE}, and it serves all"
-        " ControlPlanes, so nothing is written. Scale it to zero, or empty the chart's planes.serve."
+        f" ControlPlanes, so nothing is written. Scale it to zero, or serve no namespace ({settings.SERVE})."
     )
     return not_ready(condition, reasons.REFERENCE_RUNNING, message)
 

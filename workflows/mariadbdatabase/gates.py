@@ -6,7 +6,7 @@ from workflows.api.controlplane import DB_CREDENTIALS_READY, ControlPlane
 from workflows.api.meta import find
 from workflows.api.openbao import ONBOARDING
 from workflows.mariadbdatabase import reasons
-from workflows.reconcile import gates
+from workflows.reconcile import gates, settings
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 
@@ -26,7 +26,7 @@ def dynamic(plane: ControlPlane) -> gates.Gate | None:
         if reported := find(plane.status.conditions, DB_CREDENTIALS_READY):
             message += f" It reads {reported.reason}."
         else:
-            message += f" A plane without an operator of its own needs {plane.namespace} in the chart's planes.serve."
+            message += f" If the plane has no operator of its own, {settings.serve(plane.namespace)}."
         return gates.Gate(reason=reasons.WAITING_FOR_DB_CREDENTIALS, message=message, requeue_after=WAIT_SECONDS)
     return None
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
 from workflows.api.lockout import Lockout
 from workflows.api.meta import find
+from workflows.reconcile import settings
 from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
@@ -80,7 +81,7 @@ def admin_credential(plane: ControlPlane) -> Gate | None:
     if reported := find(plane.status.conditions, ADMIN_CREDENTIAL_READY):
         message += f" It reads {reported.reason}."
     elif plane.external:
-        message += f" If that lasts, nothing serves the plane: add {plane.namespace} to the chart's planes.serve."
+        message += f" If that lasts, nothing serves the plane: {settings.serve(plane.namespace)}."
     elif find(plane.status.conditions, DB_CREDENTIALS_READY):
         message += " If the plane has only a database or a broker, order from a plane with a Keystone."
     return Gate(reason=WAITING_FOR_ADMIN_CREDENTIAL, message=message, requeue_after=WAIT_SECONDS)

@@ -91,9 +91,7 @@ async def _check_new_order(ctx: StepContext, rabbit: Broker) -> Decision | None:
         return None  # an order that has users goes on, because the older ones still have to end
     if cause := rabbit.unsupported(tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, rabbit.bus)):
         return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NOT_SUPPORTED, cause))
-    if not ctx.options.backup:
-        return None
-    if fault := await stores.store_fault(ctx, ctx.plane.namespace):
+    if fault := await stores.backup_fault(ctx):
         return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.STORE_NOT_READY, fault))
     return None
 

@@ -204,9 +204,11 @@
             The SecretStore through which External Secrets reaches OpenBao is missing, being deleted or not Ready.
           who: platform
           help: >-
-            If it is missing, run `c5c3-orders openbao setup-eso-tenant NAMESPACE` with the namespace that the message
-            names. If it is not Ready, check that OpenBao is unsealed. If it stays in deletion, the message has the
-            command that releases it.
+            If you have no OpenBao, turn the backup off: `c5c3-orders run --no-backup`, the chart's
+            `backup.enabled=false`, or `C5C3_BACKUP=false`. Only the account of a KeystoneService cannot do without.
+            With OpenBao, create a missing store by `c5c3-orders openbao setup-eso-tenant NAMESPACE`, with the namespace
+            that the message names. If the store is not Ready, check that OpenBao is unsealed. If it stays in deletion,
+            the message has the command that releases it.
         WaitingForServiceAccounts:
           meaning: K-ORC is creating the user or setting its password.
           who: platform
@@ -554,7 +556,8 @@
           who: platform
           help: >-
             Run `c5c3-orders openbao setup-database-tenant {plane_namespace} NAME` with the plane's name. If the plane
-            has no condition `DBCredentialsReady` at all, add its namespace to the chart's `planes.serve`.
+            has no condition `DBCredentialsReady` at all, serve its namespace: `run --serve`, the chart's
+            `planes.serve`, or `C5C3_SERVE_PLANES`.
           in_message: true
         TargetClusterUnavailable:
           meaning: >-
@@ -947,7 +950,9 @@
         ReferenceOperatorRunning:
           meaning: CobaltCore is running, and it serves all planes.
           who: platform
-          help: Scale CobaltCore's Deployment to zero, or empty the chart's `planes.serve` to leave the planes to it.
+          help: >-
+            Scale CobaltCore's Deployment to zero. To leave the planes to it, remove `run --serve`, the chart's
+            `planes.serve`, or `C5C3_SERVE_PLANES`.
           in_message: true
     - conditions: [DBCredentialsReady]
       note: >-
@@ -966,7 +971,9 @@
         WaitingForSecretStore:
           meaning: The SecretStore that has OpenBao's address is missing.
           who: platform
-          help: Set the chart's `planes.openBaoURL`, or run `c5c3-orders openbao setup-eso-tenant {namespace}`.
+          help: >-
+            Set the chart's `planes.openBaoURL` or `C5C3_PLANES_OPENBAO_URL`, or run
+            `c5c3-orders openbao setup-eso-tenant {namespace}`.
         WaitingForClientCertificate:
           meaning: cert-manager has not issued the certificate for OpenBao.
           who: platform
@@ -988,7 +995,9 @@
         ReferenceOperatorRunning:
           meaning: CobaltCore is running, and it serves all planes.
           who: platform
-          help: Scale CobaltCore's Deployment to zero, or empty the chart's `planes.serve` to leave the planes to it.
+          help: >-
+            Scale CobaltCore's Deployment to zero. To leave the planes to it, remove `run --serve`, the chart's
+            `planes.serve`, or `C5C3_SERVE_PLANES`.
 
 - title: On an External plane
   note: If the plane's Keystone is External, an order has one of these reasons when K-ORC cannot use that Keystone.
