@@ -17,6 +17,7 @@ from watcher.settings import WatcherSettings
 from worker.runtime.startup import CannotStart, is_served, until_answered
 from workflows.api.kinds import LEASE, SECRET, Kind
 from workflows.declaration.kind import Registry
+from workflows.reconcile.settings import INSTALL
 
 _log = logging.getLogger(__name__)
 
@@ -59,9 +60,9 @@ async def _may_list(
     if required:
         raise CannotStart(
             f"the management cluster does not serve {kind.kind} ({kind.api_version}): install the"
-            " CustomResourceDefinitions of deploy/crds (kubectl apply --server-side -f deploy/crds)"
+            f" CustomResourceDefinitions of deploy/crds, by the chart or by `{INSTALL}`"
         )
-    _log.info("%s is not served here; retrying every minute", _name(kind))
+    _log.debug("%s is not served here; retrying every minute", _name(kind))
     return True
 
 

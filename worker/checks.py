@@ -29,6 +29,7 @@ from workflows.api.kinds import (
 )
 from workflows.declaration.kind import Registry
 from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
+from workflows.reconcile.settings import INSTALL
 
 _log = logging.getLogger(__name__)
 
@@ -45,8 +46,8 @@ async def check_cluster(
     if missing := await _unserved(cluster, needed, settings.operator_namespace):
         raise CannotStart(
             f"the management cluster does not serve {missing}: install the CustomResourceDefinitions of deploy/crds for"
-            " our kinds and K-ORC's with K-ORC. ControlPlane's comes with the chart's planes.serve, or is in"
-            " deploy/crds/upstream"
+            " our kinds and K-ORC's with K-ORC. ControlPlane's comes with the chart's planes.serve, or with"
+            f" `{INSTALL}`"
         )
     known = (*needed, KORC_REGION)  # endpoints do without regions
     others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in known]

@@ -10,7 +10,6 @@ import difflib
 import os
 import re
 import textwrap
-from collections.abc import Collection
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self, TypeVar, get_args
 from urllib.parse import urlsplit
@@ -285,12 +284,10 @@ def load(settings: type[S], **given: Any) -> S:
     return loaded
 
 
-def describe(settings: type[BaseSettings], without: Collection[str] = ()) -> str:
+def describe(settings: type[BaseSettings]) -> str:
     """Lists each variable with its default and purpose, for --help."""
     lines = []
     for name, field in settings.model_fields.items():
-        if name in without:
-            continue
         default = str(field.default).lower() if isinstance(field.default, bool) else field.default
         lines.append(f"  {PREFIX}{name.upper()}" + ("" if default is None else f" (default: {default})"))
         lines += [f"      {line}" for line in textwrap.wrap(field.description or "", 74)]

@@ -22,6 +22,7 @@ from pathlib import Path
 from activities.clients import saved
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
+from worker.runtime.start import Parser
 from workflows.api.tenant_store import tenant_store
 
 STEPS = ("setup-secret-engines", "setup-auth", "setup-policies", "all")
@@ -29,35 +30,41 @@ PROGRAM = "python -m deploy.openbao"
 
 
 def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
-    top = argparse.ArgumentParser(
-        prog=program, description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
+    top = Parser(program, description=__doc__)
     steps = top.add_subparsers(dest="step", required=True, metavar="STEP")
     for name in (*STEPS, "setup-operator", "setup-database-tenant", "setup-eso-tenant"):
         step = steps.add_parser(name)
         step.add_argument("--url", required=True, help="OpenBao's address, https://openbao.shared-services.svc:8200")
-        step.add_argument("--namespace", dest="openbao_namespace", help="a namespace of OpenBao, not of Kubernetes")
+        step.add_argument(
+            "--namespace", dest="openbao_namespace", metavar="NAME", help="A namespace of OpenBao, not of Kubernetes."
+        )
         if name != "setup-eso-tenant":
-            step.add_argument("--ca", required=True, help="file: the authority of OpenBao's certificate")
-            step.add_argument("--cert", required=True, help="file: client certificate")
-            step.add_argument("--key", required=True, help="file: key of the client certificate")
-            step.add_argument("--token-file", required=True, help="file with the token, - for standard input")
+            step.add_argument("--ca", required=True, metavar="FILE", help="The authority of OpenBao's certificate.")
+            step.add_argument("--cert", required=True, metavar="FILE", help="Client certificate.")
+            step.add_argument("--key", required=True, metavar="FILE", help="Key of the client certificate.")
+            step.add_argument(
+                "--token-file", required=True, metavar="FILE", help="File with the token, - for standard input."
+            )
         if name in ("setup-auth", "setup-policies", "all", "setup-database-tenant"):
-            step.add_argument("--overwrite", action="store_true", help="also replace existing roles and policies")
+            step.add_argument("--overwrite", action="store_true", help="Also replace existing roles and policies.")
         if name in ("setup-auth", "all"):
-            step.add_argument("--kubernetes-host", default=Reviewer.host, help="the management cluster's API server")
-            step.add_argument("--kubernetes-ca", help="file: its authority, where OpenBao does not run in that cluster")
-            step.add_argument("--reviewer-token-file", help="file: a token that may review tokens, likewise")
+            step.add_argument(
+                "--kubernetes-host", metavar="URL", default=Reviewer.host, help="The management cluster's API server."
+            )
+            step.add_argument(
+                "--kubernetes-ca", metavar="FILE", help="Its authority, where OpenBao does not run in that cluster."
+            )
+            step.add_argument("--reviewer-token-file", metavar="FILE", help="A token that may review tokens, likewise.")
         if name in ("setup-auth", "all", "setup-operator"):
-            step.add_argument("--operator-service-account", default="c5c3-operator")
-            step.add_argument("--operator-namespace", default="c5c3-system")
+            step.add_argument("--operator-service-account", metavar="NAME", default="c5c3-operator")
+            step.add_argument("--operator-namespace", metavar="NAME", default="c5c3-system")
         if name.endswith("-tenant"):
-            step.add_argument("namespace", help="the ControlPlane's namespace, or the one that gets the store")
-            step.add_argument("--kubeconfig", required=True, help="file: the management cluster")
-            step.add_argument("--kubectl", default="kubectl", help="the kubectl to use")
+            step.add_argument("namespace", help="The ControlPlane's namespace, or the one that gets the store.")
+            step.add_argument("--kubeconfig", required=True, metavar="FILE", help="The management cluster.")
+            step.add_argument("--kubectl", default="kubectl", help="The kubectl to use.")
         if name == "setup-database-tenant":
-            step.add_argument("plane", help="the ControlPlane's name")
-            step.add_argument("--address", help="host:port of the MariaDB, where its Service is not reachable")
+            step.add_argument("plane", help="The ControlPlane's name.")
+            step.add_argument("--address", help="HOST:PORT of the MariaDB, where its Service is not reachable.")
     return top
 
 

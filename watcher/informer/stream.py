@@ -217,7 +217,7 @@ class Stream:
     def _handle_unserved(self, error: NotServed) -> None:
         """Records that the kind's CRD is missing. The listener keeps its state, as the objects may still exist."""
         self._version = ""
-        level = logging.WARNING if self.served else logging.INFO  # many clusters never have an optional kind
+        level = logging.WARNING if self.served else logging.DEBUG  # many clusters never have an optional kind
         if self.served is None:
             self.served = False
         self._on_served(False)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import shlex
 from contextlib import suppress
 from functools import partial
 
@@ -16,8 +15,10 @@ from worker.checks import renewal
 from worker.cli import FILES
 from worker.runtime.installation import Installation
 from worker.runtime.startup import CannotStart, is_served, until_answered
+from worker.settings import WorkerSettings
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE, Kind
 from workflows.declaration.kind import Registry
+from workflows.reconcile.settings import INSTALL
 
 _PATIENCE_SECONDS = 30.0
 _OTHERS_SECONDS = 10.0
@@ -25,27 +26,22 @@ _OTHERS_SECONDS = 10.0
 _log = logging.getLogger("run")
 
 
-async def check_prepared(cluster: Cluster, namespace: str, registry: Registry) -> None:
-    """Raises CannotStart if our namespace or a CRD is missing. The message has the commands that create them."""
+async def check_prepared(cluster: Cluster, settings: WorkerSettings, registry: Registry) -> None:
+    """Raises CannotStart if our namespace or a CRD is missing. The message has the command that creates them."""
+    namespace = settings.operator_namespace
     await _wait_for_cluster(cluster, namespace)
-    crds = FILES / "deploy" / "crds"
     missing = []
-    commands = []
     with suppress(ClusterError):  # the product's role cannot read every namespace
         if await cluster.get(NAMESPACE, None, namespace) is None:
             missing.append(f"the namespace {namespace}")
-            commands.append(f"kubectl create namespace {namespace}")
     orders = [kind for kind in registry.definitions() if kind != CONTROL_PLANE]
     if any([await _lacks_crd(cluster, kind, namespace) for kind in orders]):
         missing.append("the definitions of the orders")
-        files = (crds, FILES / "deploy" / "rbac" / "people.yaml")
-        commands.append("kubectl apply --server-side " + " ".join(f"-f {shlex.quote(str(file))}" for file in files))
-    # Separately, because this definition must not replace CobaltCore's.
     if await _lacks_crd(cluster, CONTROL_PLANE, namespace):
         missing.append("the definition of ControlPlane")
-        commands.append(f"kubectl apply --server-side -f {shlex.quote(str(crds / 'upstream' / 'controlplanes.yaml'))}")
     if missing:
-        raise CannotStart(f"the cluster lacks {', '.join(missing)}. Run: {' && '.join(commands)}")
+        command = INSTALL.replace("NAMESPACE", settings.serve_planes or "NAMESPACE")
+        raise CannotStart(f"the cluster lacks {', '.join(missing)}. Run: {command}")
 
 
 async def _wait_for_cluster(cluster: Cluster, namespace: str) -> None:

@@ -29,6 +29,7 @@ from watcher import metrics
 from watcher import program as watcher
 from watcher.health import Health
 from watcher.queue.signals import TemporalSignaller
+from watcher.standalone import outlook
 from watcher.standalone.checks import OtherInstallations, check_prepared
 from watcher.standalone.lease import SoleLeader
 from watcher.standalone.server import HOST, TemporalServer, choose_port, fallen_silent, find_program, shorten_retention
@@ -104,7 +105,9 @@ class _Run:
         # because the kubeconfig's current context may change during the wait for the Lease.
         for_worker, for_watcher, for_lease = [await self._connect() for _ in range(3)]
         _log.info("the cluster is %s", for_worker.connection.transport.server)
-        await check_prepared(for_worker, settings.operator_namespace, self._registry(planes=True))
+        await check_prepared(for_worker, settings, self._registry(planes=True))
+        for warning in await outlook.warnings(for_worker, settings):
+            _log.warning("%s", warning)
         await watcher_checks.check_cluster(for_watcher, settings, self._registry(planes=bool(settings.serve_planes)))
         await worker_checks.check_cluster(for_worker, settings, self._registry(planes=True))
 

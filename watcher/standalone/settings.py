@@ -6,7 +6,9 @@ import argparse
 import os
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
+from activities.clients import saved
 from watcher.settings import WatcherSettings
 from worker.settings import PREFIX, TEMPORAL_LOGIN, WorkerSettings
 
@@ -40,12 +42,38 @@ class RunOptions:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
-    add("--kubeconfig", type=Path, metavar="FILE", help="default: C5C3_KUBECONFIG, then as kubectl finds it")
-    add("--context", metavar="NAME", help="default: the kubeconfig's current context")
-    add("--take-over", action="store_true", help="replace a stopped installation that has an external Temporal")
-    add("--port", type=port, help=f"of Temporal, 0 for a free one (default: {TEMPORAL_PORT} if that is free)")
-    add("--ui-port", type=port, metavar="PORT", help=f"of its UI, likewise (default: {UI_PORT} if that is free)")
-    add("--no-ui", dest="ui", action="store_false", help="do not start Temporal's UI, which has no login")
+    add(
+        "--serve",
+        action="append",
+        type=namespaces,
+        metavar="NAMESPACE",
+        help="The namespace of your ControlPlane. Repeatable. Default: C5C3_SERVE_PLANES.",
+    )
+    add("--no-backup", action="store_true", help="Deliver credentials without a backup, which would need OpenBao.")
+    add("--kubeconfig", type=Path, metavar="FILE", help="Default: C5C3_KUBECONFIG, KUBECONFIG, or ~/.kube/config.")
+    add("--context", metavar="NAME", help="The kubeconfig's context. Default: its current one.")
+    add("--take-over", action="store_true", help="Replace a stopped installation that has an external Temporal.")
+    add("--port", type=port, help=f"Temporal's port, 0 for a free one. Default: {TEMPORAL_PORT} if that is free.")
+    add("--ui-port", type=port, metavar="PORT", help=f"The same for its UI. Default: {UI_PORT} if that is free.")
+    add("--no-ui", dest="ui", action="store_false", help="Do not start Temporal's UI, which has no login.")
+
+
+def take_settings(given: argparse.Namespace) -> dict[str, Any]:
+    """Removes the options that stand for a setting from `given`, and returns their values by the settings' names."""
+    options = vars(given)
+    values: dict[str, Any] = {}
+    if served := options.pop("serve"):
+        values["serve_planes"] = ",".join(served)
+    if options.pop("no_backup"):
+        values["backup"] = False
+    return values
+
+
+def namespaces(text: str) -> str:
+    """Checks one namespace, or several with commas between them."""
+    if not all(saved.NAMESPACE.fullmatch(name.strip()) for name in text.split(",")):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a namespace. Give only the namespace, as in my-cloud")
+    return text
 
 
 def port(text: str) -> int:

@@ -18,6 +18,7 @@ from click import Argument, Context, Option, Parameter
 
 from worker.cli import FILES, arguments, resolve, verbs
 from worker.cli.errors import NotDone
+from worker.cli.manifests.commands import install, new
 from worker.cli.plane.group import plane
 from worker.cli.verbs import PLACE, TIMEOUT, MainGroup, Verb, output
 from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
@@ -117,14 +118,16 @@ def _version_option(ctx: Context, _: Parameter, wanted: bool) -> None:
         ctx.exit()
 
 
-_COMMANDS = (
+_FOR_TENANTS = (
+    new,
     _list("list", "List the orders of all namespaces and clusters, and the served planes.", in_context=False),
     _list("get", "Like list, but in the namespace of the kubeconfig's context.", in_context=True),
     _on_order("explain", "Show an order's conditions, remedy, children and steps."),
     _on_order("describe", "The same as explain."),
     Verb(
         "wait",
-        f"Wait until orders are Ready or deleted.\n\n{_ORDER} With --all, -A, -l or --plane, name kinds or nothing.",
+        f"Wait until orders are Ready or deleted.\n\n{_ORDER} With --all, -A, -l or --plane, name kinds or nothing."
+        " -n alone means all orders of that namespace.",
         [
             _positional("[ORDER...]"),
             *PLACE,
@@ -166,6 +169,10 @@ _COMMANDS = (
     _on_order("refresh", "Fetch a new credential for a MariaDBDatabase.", TIMEOUT, default_kind=MARIADB_DATABASE.kind),
     _on_order("pause", "Stop all writes for an order, including its deletion."),
     _on_order("unpause", "Resume a paused order."),
+)
+_FOR_PLATFORM_TEAMS = (
+    install,
+    plane,
     Verb(
         "revoke",
         "End the access that a namespace has ordered, and refuse its orders. It deletes no data.\n\nFor the platform"
@@ -192,6 +199,7 @@ _COMMANDS = (
             Option(
                 ["--service-account"], metavar="NAME", default="", help="Its ServiceAccount. Default: c5c3-operator."
             ),
+            verbs.namespace("For a tenant: the namespace to check. Default: that of the kubeconfig's context."),
             verbs.duration("--stuck-after", "10m", "How long a deletion may take."),
             output("wide"),
         ],
@@ -213,11 +221,14 @@ _COMMANDS = (
             output(),
         ],
     ),
-    plane,
     _program("openbao", "deploy.openbao", "Prepare OpenBao's mounts, roles and policies."),
+)
+_PROGRAMS = (
     _program("run", "watcher.standalone", "Run worker, watcher and a Temporal of their own, in one command."),
     _program("worker", "worker", "Run the worker, which reconciles orders."),
     _program("watcher", "watcher", "Run the watcher, which signals changes to the workflows."),
+)
+_OTHERS = (
     click.Command("files", callback=lambda: click.echo(FILES), help="Print the folder with docs/ and deploy/."),
     _completion,
     _version,
@@ -225,7 +236,7 @@ _COMMANDS = (
 
 main = MainGroup(
     PROGRAM,
-    _COMMANDS,
+    {"For tenants": _FOR_TENANTS, "For platform teams": _FOR_PLATFORM_TEAMS, "Programs": _PROGRAMS, "Other": _OTHERS},
     help="Inspect, repair and serve the orders of an OpenStack control plane.",
     epilog="\b\nExamples:\n  c5c3-orders wait -f tenant.yaml"
     "\n  c5c3-orders list -n team-a --not-ready\n  c5c3-orders explain keystoneproject/reporting -n team-a"

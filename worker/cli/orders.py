@@ -24,14 +24,13 @@ from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.api.meta import Condition, Meta, Model, find
 from workflows.controlplane.rivals import is_servable
 from workflows.reconcile import conditions as status_writer
+from workflows.reconcile import settings
 from workflows.reconcile.conditions import PAUSED, READY
 from workflows.reconcile.order import OrderRef, finalizer, plane_of
 from workflows.reconcile.verdict import cut
 
-_NO_STATUS = "no status yet; if it stays so, `c5c3-orders doctor` checks watcher and worker"
-_NOT_SERVED = (
-    "no operator reports on it; the chart's planes.serve lists the namespaces whose External planes are served"
-)
+_NO_STATUS = "no status yet; if it stays so, c5c3-orders does not run or does not watch this namespace"
+_NOT_SERVED = f"no operator reports on it; its namespace has to be served ({settings.SERVE})"
 TARGETS = "registered target clusters"
 EVERYWHERE: tuple[str | None, ...] = (None,)
 """All namespaces of a cluster, which one list without a namespace covers."""

@@ -96,6 +96,11 @@ class Reach:
         self._lock = asyncio.Lock()
         self._closers = AsyncExitStack()
 
+    @property
+    def context_namespace(self) -> str:
+        """The namespace of the kubeconfig's context. Empty if it has none."""
+        return kubeconfigs.namespace(self._kubeconfig, self._context)
+
     async def __aenter__(self) -> Self:
         return self
 

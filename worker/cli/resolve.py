@@ -72,6 +72,8 @@ def awaited(ctx: Context) -> None:
     namespace, cluster, is_everywhere = map(ctx.params.get, ("namespace", "cluster", "all_namespaces"))
     selection = _selection(ctx, MANAGEMENT, in_context=True)
     selects = everything or is_everywhere or selection.labels or selection.plane
+    if namespace and not (args or files):
+        selects = True
     if files and (args or selects):
         raise click.UsageError("--filename excludes ORDER, --all, --all-namespaces, --selector and --plane.")
     if files:
@@ -86,7 +88,7 @@ def awaited(ctx: Context) -> None:
         orders = [_order(ctx, of_order, namespace, cluster) for of_order in arguments.each_order(args)]
         ctx.params["named"] = orders if len(orders) > 1 else orders[0]
     else:
-        raise click.UsageError("Name an ORDER, a file with -f, or all orders of a namespace with --all.")
+        raise click.UsageError("Name an ORDER, a file with -f, or a whole namespace with -n NAMESPACE or --all.")
 
 
 def tenant(ctx: Context) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import re
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -17,7 +17,7 @@ from worker.cli import arguments, errors
 from workflows.api.kinds import Kind
 
 _OF_KUBECTL = ("apply", "create", "delete", "edit", "patch")
-_GROUPS = ("plane", "openbao")
+_GROUPS = ("plane", "new", "openbao")
 """The commands that have subcommands."""
 
 
@@ -43,13 +43,27 @@ class OrderedGroup(click.Group):
         return list(self.commands)
 
     def format_commands(self, ctx: Context, formatter: click.HelpFormatter) -> None:
-        rows = [(name, command.get_short_help_str(limit=sys.maxsize)) for name, command in self.commands.items()]
-        with formatter.section("Commands"):
-            formatter.write_dl(rows)
+        _write_commands(formatter, "Commands", self.commands.values())
+
+
+def _write_commands(formatter: click.HelpFormatter, title: str, commands: Iterable[click.Command]) -> None:
+    with formatter.section(title):
+        formatter.write_dl([(str(each.name), each.get_short_help_str(limit=sys.maxsize)) for each in commands])
 
 
 class MainGroup(OrderedGroup):
-    """Accepts options before the command, as kubectl does, and reports errors in the requested format."""
+    """Accepts options before the command, as kubectl does, and reports errors in the requested format.
+
+    sections  the commands, under the titles that the help shows
+    """
+
+    def __init__(self, name: str, sections: Mapping[str, Sequence[click.Command]], **more: Any) -> None:
+        super().__init__(name, [command for commands in sections.values() for command in commands], **more)
+        self._sections = sections
+
+    def format_commands(self, ctx: Context, formatter: click.HelpFormatter) -> None:
+        for title, commands in self._sections.items():
+            _write_commands(formatter, title, commands)
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         # A usage error is reported before click has parsed `-o json`, `-ojson`, `-Ao json` or `--output=json`.
@@ -172,7 +186,7 @@ def duration(flag: str, default: str, text: str) -> Option:
     return Option([flag], type=arguments.duration, default=default, show_default=True, help=text)
 
 
-COMMON = (
+CLUSTER = (
     Option(
         ["--kubeconfig"],
         type=click.Path(path_type=Path, dir_okay=False),
@@ -180,6 +194,9 @@ COMMON = (
         help="Default: KUBECONFIG, or ~/.kube/config.",
     ),
     Option(["--context"], metavar="NAME", help="The kubeconfig's context of the management cluster."),
+)
+COMMON = (
+    *CLUSTER,
     Option(
         ["--temporal-address"],
         metavar="HOST:PORT",

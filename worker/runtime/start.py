@@ -10,9 +10,9 @@ import gc
 import logging
 import os
 import sys
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from worker.runtime.release import version
 from worker.settings import BadSettings, S, describe, load
@@ -25,21 +25,31 @@ def allow_deep_objects() -> None:
 
 def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose: str) -> S:
     """Returns the settings. Exits with 0 after --help or --version, 1 for bad settings, and 2 for other arguments."""
-    parser = parser_for(settings, prog, purpose)
+    parser = parser_for(prog, purpose, f"Settings (environment variables):\n{describe(settings)}")
     arguments(parser, argv)
     return loaded(settings, parser)
 
 
-def parser_for(settings: type[S], prog: str, purpose: str, without: Collection[str] = ()) -> argparse.ArgumentParser:
-    """Returns a parser whose help lists the settings, except those named in `without`."""
+class Parser(argparse.ArgumentParser):
+    """A parser whose help looks like that of the other commands, which use click."""
+
+    def __init__(self, prog: str | None = None, **more: Any) -> None:
+        super().__init__(prog, add_help=False, formatter_class=argparse.RawDescriptionHelpFormatter, **more)
+        self._positionals.title = "Arguments"
+        self._optionals.title = "Options"
+        self.add_argument("-h", "--help", action="help", help="Show this message and exit.")
+
+    def format_usage(self) -> str:
+        return super().format_usage().replace("usage:", "Usage:", 1)
+
+    def format_help(self) -> str:
+        return super().format_help().replace("usage:", "Usage:", 1)
+
+
+def parser_for(prog: str, purpose: str, epilog: str) -> argparse.ArgumentParser:
     allow_deep_objects()
-    parser = argparse.ArgumentParser(
-        prog,
-        description=purpose,
-        epilog=f"settings (environment variables):\n{describe(settings, without)}",
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
-    parser.add_argument("--version", action="version", version=f"c5c3-orders {version()}")
+    parser = Parser(prog, usage="%(prog)s [OPTIONS]", description=purpose, epilog=epilog)
+    parser.add_argument("--version", action="version", version=f"c5c3-orders {version()}", help="Show the version.")
     return parser
 
 
@@ -50,9 +60,9 @@ def arguments(parser: argparse.ArgumentParser, argv: Sequence[str] | None) -> ar
     return given
 
 
-def loaded(settings: type[S], parser: argparse.ArgumentParser) -> S:
+def loaded(settings: type[S], parser: argparse.ArgumentParser, **given: Any) -> S:
     try:
-        return load(settings)
+        return load(settings, **given)
     except BadSettings as error:
         parser.exit(1, f"{error}\n")
 

@@ -1,79 +1,20 @@
+{{- /* The guard of the planes' namespaces. `c5c3-orders install` prints it from the same file. */}}
 {{- if and .Values.planes.serve .Values.planes.protectNamespaces }}
-# Deleting a plane's namespace deletes K-ORC's objects there, and with them the tenants' users and projects in Keystone. Each of those
-# has a claim. The policy is evaluated once for each claim in the namespace, and not at all without one.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: plane-namespaces.c5c3.io
-  labels:
-    {{- include "c5c3.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/resource-policy: keep
-spec:
-  failurePolicy: Fail
-  paramKind: {apiVersion: coordination.k8s.io/v1, kind: Lease}
-  # The defaults are written out because this block is atomic.
-  matchConstraints:
-    matchPolicy: Equivalent
-    namespaceSelector: {}
-    objectSelector: {}
-    resourceRules:
-      - apiGroups: [""]
-        apiVersions: [v1]
-        resources: [namespaces]
-        operations: [DELETE]
-        scope: "*"
-  validations:
-    # A namespace that is terminating already cannot be saved.
-    - expression: has(oldObject.metadata.deletionTimestamp)
-      reason: Forbidden
-      messageExpression: >-
-        'deleting namespace ' + oldObject.metadata.name + ' would delete the users, projects and services of its orders in Keystone, such as those of ' +
-        params.spec.?holderIdentity.orValue('the holder of Lease ' + params.metadata.name) +
-        '. Delete the orders of its ControlPlane first, or set the chart value planes.protectNamespaces to false'
+{{- $parts := include "c5c3.file" (dict "root" . "path" "files/plane-namespaces.yaml") | splitList "\n---\n" }}
+{{- range initial $parts }}
+{{- $one := fromYaml . }}
+{{- $_ := set $one.metadata "labels" (include "c5c3.labels" $ | fromYaml) }}
+{{- $_ := set $one.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
 ---
-# This binding matches no namespace, and stays with the policy when the others go. An API server stops watching Leases for good once no
-# bound policy has them as parameters. Until its restart, a policy that is installed again would see no new claim.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: plane-namespaces.c5c3.io
-  labels:
-    {{- include "c5c3.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/resource-policy: keep
-spec:
-  policyName: plane-namespaces.c5c3.io
-  validationActions: [Audit]
-  paramRef: {namespace: default, name: none, parameterNotFoundAction: Allow}
-  matchResources:
-    matchPolicy: Equivalent
-    namespaceSelector:
-      matchExpressions:
-        - {key: kubernetes.io/metadata.name, operator: DoesNotExist}
-    objectSelector: {}
+{{ toYaml $one }}
+{{- end }}
 {{- range uniq .Values.planes.serve }}
+{{- $one := last $parts | fromYaml }}
+{{- $_ := set $one.metadata "name" (printf "%s.%s" . $one.spec.policyName) }}
+{{- $_ := set $one.metadata "labels" (include "c5c3.labels" $ | fromYaml) }}
+{{- $_ := set $one.spec.paramRef "namespace" . }}
+{{- $_ := set $one.spec.matchResources.namespaceSelector.matchLabels "kubernetes.io/metadata.name" . }}
 ---
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ printf "%s.plane-namespaces.c5c3.io" . | quote }}
-  labels:
-    {{- include "c5c3.labels" $ | nindent 4 }}
-spec:
-  policyName: plane-namespaces.c5c3.io
-  validationActions: [Deny]
-  paramRef:
-    namespace: {{ quote . }}
-    selector:
-      matchExpressions:
-        - {key: c5c3.io/claims, operator: Exists}
-    parameterNotFoundAction: Allow
-  matchResources:
-    matchPolicy: Equivalent
-    namespaceSelector:
-      matchLabels:
-        kubernetes.io/metadata.name: {{ quote . }}
-    objectSelector: {}
+{{ toYaml $one }}
 {{- end }}
 {{- end }}

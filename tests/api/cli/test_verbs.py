@@ -211,8 +211,10 @@ async def test_explain_gives_a_tenant_at_most_one_note_about_parts_that_it_canno
 
     said = await cli(world, "list", login)
     assert (said.code, said.out, said.err.count("\n"), "-n NAMESPACE" in said.err) == (1, "", 1, True)
-    checks = (await cli(world, "doctor -o json", login)).json["checks"]
-    assert {each["state"] for each in checks if each["area"] == "orders"} == {"warn"}
+    said = await cli(world, f"doctor -n {ref.namespace} -o json", login)
+    assert (said.code, {each["state"] for each in said.json["checks"]}) == (0, {"ok"})
+    assert "only the platform team can check" in said.out
+    assert f"0 of 1 orders in {ref.namespace} are Ready" in said.out
     for words in (f"list -n {ref.namespace}", f"explain {ref.workflow_id}"):
         said = await cli(world, words, login)
         assert (said.code, ref.key in said.out) == (0, True)

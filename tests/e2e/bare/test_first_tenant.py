@@ -1,6 +1,6 @@
 """docs/tutorials/platform.md with only Kubernetes, K-ORC with the RoleAssignment stand-in, and Keystone.
 
-`run` and the page's commands come from an installed wheel. The last test replaces `run` by the chart with an external
+`run` and the page's commands come from an installed wheel. The second test replaces `run` by the chart with an external
 Temporal, and gives the product only the chart's rights.
 """
 
@@ -42,7 +42,8 @@ pytestmark = pytest.mark.timeout(1200)
 
 PAGE = ROOT / "docs" / "tutorials" / "platform.md"
 INSTALL = ROOT / "docs" / "how-to" / "install.md"
-PREPARE, START, *CONNECT_AND_ORDER, LOG_IN, CLEAN_UP = blocks(PAGE, "sh")
+PREPARE, START, *CONNECT_AND_ORDER, SAVE, LOG_IN, DELETE_TEAM, DELETE_PLANE = blocks(PAGE, "sh")
+(UNINSTALL,) = [block for block in blocks(ROOT / "docs" / "how-to" / "run.md", "sh") if "kubectl delete" in block.text]
 CRDS = "customresourcedefinitions.apiextensions.k8s.io"
 KORC_CREDENTIALS = "applicationcredentials.openstack.k-orc.cloud"
 REGION = "West"
@@ -68,12 +69,12 @@ class Person:
         return Shell(self.stage, self._home, **self._environment | variables)
 
     @asynccontextmanager
-    async def running(self, user="admin"):
-        """The page's `run`."""
-        *settings, program, verb = shlex.split(START.text)
-        environment = {**self._environment, **dict(each.split("=") for each in settings)}
+    async def running(self, user="admin", *, bare=False):
+        """The page's `run`. With `bare` it has no options."""
+        command = shlex.split(START.text)
+        environment = dict(self._environment)
         environment["KUBECONFIG"] = str(kube.kubeconfig(self.stage.stack, "management", user))
-        run = Run(self._home / f"run-{user}.log", environment, command=(program, verb))
+        run = Run(self._home / f"run-{user}.log", environment, command=command[:2] if bare else command)
         try:
             yield run
         finally:
@@ -81,7 +82,7 @@ class Person:
 
     @asynccontextmanager
     async def with_tenant(self, folder, login="password", **variables):
-        """Follows steps 2 and 3, and at the end step 5. Yields the shell."""
+        """Follows steps 3 to 5, and cleans up at the end. Yields the shell."""
         async with administrator(self.stage) as admin:
             cloud = admin.cloud(region_name=REGION)
             steps = CONNECT_AND_ORDER
@@ -92,7 +93,9 @@ class Person:
             shell = self.shell(OS_CLIENT_CONFIG_FILE=saved(folder, admin=cloud, other={"auth": {}}), **variables)
             await shell.follow(steps)
             yield shell
-            await shell.follow([CLEAN_UP])
+            refusal = await shell.run("! kubectl delete namespace my-cloud")
+            assert "Delete the orders of its ControlPlane first" in refusal
+            await shell.follow([SAVE, DELETE_TEAM, DELETE_PLANE])
         api = self.stage.keystone
         assert await api.users(name="books-owner") == await api.projects(name="books") == []
 
@@ -127,8 +130,11 @@ async def person(scripts):
                 person = Person(stage, scripts, no_temporal)
                 async with person.running() as early:
                     assert await early.ended() == 1
-                    assert "kubectl create namespace c5c3-system && kubectl apply --server-side" in early.output
+                    assert PREPARE.text.strip() in early.output
                 await person.shell().follow([PREPARE])
+                async with person.running(bare=True) as useless:
+                    await useless.logs("Add --serve NAMESPACE")
+                    await useless.logs("Add --no-backup")
                 yield person
     finally:
         await stack.down(name, forget=True)
@@ -147,7 +153,7 @@ async def _only_korcs_definitions(stage):
 async def logs_in(stage, shell):
     (user,) = await stage.keystone.users(name="books-owner")
     (project,) = await stage.keystone.projects(name="books")
-    token = await shell.follow([LOG_IN])
+    token = await shell.follow([SAVE, LOG_IN])
     assert user["id"] in token
     assert project["id"] in token
 
@@ -168,7 +174,7 @@ async def kill_in_a_rotation_and_a_deletion(stage, shell, run):
     """K-ORC must be stopped, so that neither can end before the kill."""
     here = stage.stack
     rotation = json.dumps({"spec": {"credentialGeneration": 2, "rotation": {"gracePeriod": "0s"}}})
-    await shell.run(f"kubectl -n books patch ksappcred books-app --type=merge -p '{rotation}'")
+    await shell.run(f"kubectl -n books patch ksappcred books --type=merge -p '{rotation}'")
     await shell.run("kubectl -n books delete keystoneproject spare --wait=false")
     await until(lambda: kube.items(here, "management", KORC_CREDENTIALS), lambda children: len(children) == 2)
     await shell.run("kubectl -n books wait keystoneproject/spare --for=condition=Ready=False --timeout=1m")
@@ -195,8 +201,8 @@ async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_
         await verifies_as_the_install_page_shows(person.shell())
         async with person.running("second") as second, person.with_tenant(tmp_path) as shell:
             await logs_in(stage, shell)
-            old = await shell.run("c5c3-orders credentials ksappcred/books-app -n books")
-            assert yaml.safe_load(old)["clouds"]["admin"]["region_name"] == REGION
+            old = await shell.run("c5c3-orders credentials ksappcred/books -n books")
+            assert yaml.safe_load(old)["clouds"]["books"]["region_name"] == REGION
             doctor = await diagnosis(shell)
             assert found(doctor, f"Temporal at {first.address}")["state"] == "ok"
             assert "without TLS" not in doctor.out
@@ -221,6 +227,7 @@ async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_
             await until(lambda: stage.keystone.login_with(old), lambda token: token is None)
             await shell.run("c5c3-orders wait --all -n books --timeout 2m")
             await logs_in(stage, shell)
+            await shell.run(f"! ({UNINSTALL.text})")  # it refuses while there are orders
         assert second.process.returncode == 0
 
 
@@ -231,6 +238,7 @@ async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_oth
     product = Installed(stage, helm, tmp_path, {})
     values = merged({"planes": {"serve": ["my-cloud"]}, "backup": {"enabled": False}}, product.values)
     try:
+        await person.shell().run(PREPARE.text)  # the tutorial's end has deleted the plane's namespace
         async with person.running() as run:
             await product.helm("install", "c5c3-orders", PRODUCT, "--take-ownership", values=values)
             await run.ready()
@@ -256,3 +264,12 @@ async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_oth
                 assert found(doctor, f"{system} is not installed")["state"] == "warn"
     finally:
         await product.end()
+
+
+async def test_the_pages_uninstall_leaves_only_the_idle_policy(person):
+    shell = person.shell()
+    await shell.run(f"{PREPARE.text.replace('--server-side', '--server-side --force-conflicts')}{UNINSTALL.text}")
+    kinds = "crd,clusterrole,clusterrolebinding,validatingadmissionpolicy,validatingadmissionpolicybinding,namespace"
+    left = [name for name in (await shell.run(f"kubectl get {kinds} -o name")).split() if "c5c3" in name]
+    assert [name.partition("/")[2] for name in left] == ["plane-namespaces.c5c3.io"] * 2
+    assert "c5c3-orders install --serve" in await shell.run("! c5c3-orders list")

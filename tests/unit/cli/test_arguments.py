@@ -66,6 +66,7 @@ def test_wait_takes_several_orders_or_a_selection() -> None:
     for words in ("ksproj b c -n a", "ksproj/b keystoneproject.c5c3.io/c -n a", "KeystoneProject:a/b ksproj/a/c"):
         assert parsed("wait", words) == both
     assert parsed("wait", "--all --context mine") == Selection(namespace="a", cluster="management")
+    assert parsed("wait", "-n a") == Selection(namespace="a", cluster="management")
     selection = parsed("wait", "ksproj,ksuser -A -l x=y -l z --cluster all")
     assert selection == Selection(kinds=frozenset({"KeystoneProject", "KeystoneUser"}), labels="x=y,z")
 
@@ -167,7 +168,7 @@ def test_durations_are_parsed_as_seconds_or_with_units() -> None:
         ("-n a delete ksproj/b", 2, "kubectl delete"),
         ("resume ksproj/b", 2, "Did you mean 'unpause'?"),
         ("get ksproj a/b c/d", 2, "different namespaces"),
-        ("wait -n a", 2, "--all"),
+        ("wait", 2, "-n NAMESPACE or --all"),
         ("wait --all", 2, "-n NAMESPACE"),
         ("wait ksproj/b --all -n a", 2, "no names"),
         ("wait ksproj/b -f x.yaml", 2, "excludes ORDER"),
@@ -219,6 +220,17 @@ def test_keyboard_interrupt_exits_with_130_and_prints_nothing(monkeypatch: pytes
     monkeypatch.setattr(commands, "settings", interrupted)
     result = CliRunner().invoke(main, "list")
     assert (result.exit_code, result.output) == (130, "")
+
+
+def test_every_help_fits_eighty_columns_and_has_the_same_headings(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    names = ["", "openbao setup-auth", *main.commands]
+    names += [f"{group} {name}" for group in ("plane", "new") for name in main.commands[group].commands]
+    for name in names:
+        text = CliRunner().invoke(main, f"{name} --help", terminal_width=78).stdout
+        assert text.startswith("Usage: "), name
+        assert "\nOptions:\n" in text, name
+        assert [line for line in text.splitlines() if len(line) > 80] == [], name
 
 
 @pytest.mark.parametrize("name", ["worker", "watcher"])

@@ -68,7 +68,7 @@ def test_the_image_has_the_temporal_that_the_tests_pin() -> None:
 @pytest.mark.parametrize(
     ("arguments", "printed"),
     [
-        ("worker --help", "usage: python -m worker "),
+        ("worker --help", "Usage: python -m worker "),
         ("worker.cli version", "c5c3-orders "),
         ("--version", "c5c3-orders "),
         ("doctor --help", "Usage: c5c3-orders doctor "),

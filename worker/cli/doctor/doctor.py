@@ -26,6 +26,7 @@ from worker.cli.doctor import (
     rights,
     targets,
     temporal,
+    tenants,
     versions,
     waits,
 )
@@ -41,8 +42,12 @@ from workflows.declaration.kind import Registry
 _RESULTS = ("fail", "warn", "skip", "ok")
 
 
-async def run(reach: Reach, *, service_account: str, stuck_after: float, output: str) -> int:
-    diagnosis = await _diagnose(reach, service_account, stuck_after)
+async def run(reach: Reach, *, service_account: str, namespace: str | None, stuck_after: float, output: str) -> int:
+    if await tenants.is_tenant(reach):
+        checks = await tenants.checks(reach, namespace)
+    else:
+        checks = await _diagnose(reach, service_account, stuck_after)
+    diagnosis = Diagnosis(healthy=all(check.state is not CheckState.FAIL for check in checks), checks=tuple(checks))
     if output in show.DATA:
         show.data(diagnosis, output)
     else:
@@ -50,7 +55,7 @@ async def run(reach: Reach, *, service_account: str, stuck_after: float, output:
     return 0 if diagnosis.healthy else 1
 
 
-async def _diagnose(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
+async def _diagnose(reach: Reach, account: str, stuck_after: float) -> list[Check]:
     """Runs all checks. If the management cluster or Temporal cannot be reached, the checks that need it are left out.
 
     account  the product's ServiceAccount, empty for the default
@@ -67,7 +72,7 @@ async def _diagnose(reach: Reach, account: str, stuck_after: float) -> Diagnosis
     checks += of_clusters
     if listed is not None:
         checks += versions.unknown(checks, outside=await versions.no_deployments((await reach.clusters()).management))
-    return Diagnosis(healthy=all(check.state is not CheckState.FAIL for check in checks), checks=tuple(checks))
+    return checks
 
 
 async def _standalone(reach: Reach) -> Installation | None:

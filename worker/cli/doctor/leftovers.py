@@ -25,10 +25,13 @@ from workflows.api.kinds import BROKER_VHOST, KORC_GROUP, LEASE, Kind
 from workflows.api.meta import Meta
 from workflows.children.declared import Beside
 from workflows.declaration.kind import OrderKind, Registry
+from workflows.reconcile.conditions import PAUSED
 from workflows.reconcile.naming import order_named, ownership_labels
 from workflows.reconcile.order import OrderRef
 
 AREA = "orders"
+_HELD = "ReferencedBy"
+"""The beginning of the reasons of a deletion that other orders hold."""
 _PLATFORM_GROUPS = (KORC_GROUP, BROKER_VHOST.group)
 """The API groups of the children that the role `edit` cannot write."""
 _Location = tuple[Cluster, str | None, tuple[Kind, ...]]
@@ -42,12 +45,14 @@ class Searched(NamedTuple):
     checked    the number of all children and claims
     forbidden  what the user may not list
     failed     what could not be read on a target cluster
+    forgeable  those of `left` that are in a tenant's namespace, where the tenant can have made them
     """
 
     left: list[Check]
     checked: int
     forbidden: list[str]
     failed: list[str]
+    forgeable: list[Check]
 
 
 class _Candidate(NamedTuple):
@@ -62,7 +67,9 @@ class _Candidate(NamedTuple):
 async def children(clusters: Clusters, registry: Registry) -> list[Check]:
     """Reports each child and claim whose order is gone. A target cluster that does not answer is reported elsewhere."""
     searched = await search(clusters, registry)
-    checks = [*(warn(AREA, text, AS_ADMINISTRATOR) for text in searched.forbidden), *searched.left]
+    checks = [warn(AREA, text, AS_ADMINISTRATOR) for text in searched.forbidden]
+    forgeable = {check.text for check in searched.forgeable}
+    checks += [warn(AREA, check.text, check.remedy) if check.text in forgeable else check for check in searched.left]
     return checks or [ok(AREA, f"no child and no claim is left without its order ({searched.checked} checked)")]
 
 
@@ -109,9 +116,12 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
     genuine = [
         child for child in candidates if child.meta["namespace"] in trusted or _is_beside_its_order(child, registry)
     ]
-    left = await _without_order(clusters, registry, [child for child in genuine if child.ref not in existing])
+    suspects = [child for child in genuine if child.ref not in existing]
+    left = await _without_order(clusters, registry, [each for each in suspects if each.meta["namespace"] in trusted])
+    beside_orders = [each for each in suspects if each.meta["namespace"] not in trusted]
+    forgeable = await _without_order(clusters, registry, beside_orders)
     refused = [f"you may not list {', '.join(kinds)} in {place}" for place, kinds in hidden.items()]
-    return Searched(left, len(genuine), refused, list(failed))
+    return Searched([*left, *forgeable], len(genuine), refused, list(failed), forgeable)
 
 
 async def _labelled(cluster: Cluster, namespace: str | None, kind: Kind, order: OrderKind) -> list[_Candidate]:
@@ -219,5 +229,8 @@ def stuck(orders: Sequence[Order], seconds: float) -> list[Check]:
         if order.finalized and order.deleting is not None and order.deleting < since:
             subject = f"{order.kind} {order.ref.key} on {order.cluster}"
             text = f"{subject} is being deleted for {age(order.deleting)}: {order.message}"
-            checks.append(fail(AREA, text, f"c5c3-orders explain {order.kind} {order.place}"))
+            # The installation is not at fault if the tenant has paused the order, or has orders that refer to it.
+            is_tenants = order.reason == PAUSED or any(reason.startswith(_HELD) for reason in order.reasons)
+            result = warn if is_tenants else fail
+            checks.append(result(AREA, text, f"c5c3-orders explain {order.kind} {order.place}"))
     return checks or [ok(AREA, f"no deletion takes longer than {seconds:g} s")]

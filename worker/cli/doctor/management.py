@@ -11,12 +11,12 @@ from collections.abc import Sequence
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
-from worker.cli import FILES
 from worker.cli.doctor import ready_orders, systems
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, in_batches, ok, warn
 from worker.cli.orders import Order
 from worker.cli.reach import CommandLineSettings
 from worker.runtime import installation
+from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
@@ -28,11 +28,11 @@ from workflows.api.kinds import (
 )
 from workflows.declaration.kind import Registry
 from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
+from workflows.reconcile.settings import INSTALL
 
 AREA = "management"
 _INSTALL = {
-    "c5c3.io": "helm upgrade the chart (crds.install=true; ControlPlane comes with planes.serve), or without Helm:"
-    f" kubectl apply --server-side -f {FILES}/deploy/crds/ (with -R for ControlPlane)",
+    "c5c3.io": f"helm upgrade the chart (crds.install=true; ControlPlane comes with planes.serve), or: {INSTALL}",
     KORC_GROUP: "install K-ORC with its CustomResourceDefinitions",
 }
 _UNUSED_NAME = "c5c3-orders-doctor"
@@ -75,9 +75,19 @@ async def served(
         checks.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", AS_ADMINISTRATOR))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
     checks = checks or [ok(area, f"all {count} kinds are served at the versions that are needed")]
-    checks += systems.checks(unserved, orders)
+    checks += systems.checks(unserved, await _admitted(cluster, orders))
     checks += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
     return checks + ready_orders.connected_users(orders)
+
+
+async def _admitted(cluster: Cluster, orders: Sequence[Order]) -> list[Order]:
+    if not orders:
+        return []
+    try:
+        listed = await cluster.list(CONTROL_PLANE)
+    except ClusterError:
+        return []  # the checks of the planes report it
+    return systems.admitted(orders, [ControlPlane.model_validate(raw) for raw in listed["items"]])
 
 
 async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:

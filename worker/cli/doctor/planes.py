@@ -13,7 +13,7 @@ from contextlib import closing, suppress
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
-from worker.cli.doctor import brokers, spelling, stores
+from worker.cli.doctor import brokers, spelling, stores, systems
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
 from worker.cli.doctor.stores import AREA, not_ready
 from worker.cli.errors import NotDone
@@ -30,6 +30,7 @@ from workflows.controlplane import rivals
 from workflows.controlplane.logins import has_whole_file, password_ref
 from workflows.keystone import korc
 from workflows.logins.clouds import CACERT
+from workflows.reconcile import settings
 from workflows.reconcile.observed import child_of
 
 
@@ -47,7 +48,7 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     parts = (_credential, _application_credential, _bundles, _database)
     pending = [part(clusters, plane) for plane in planes for part in parts]
     pending += [brokers.checks(clusters.management, plane, orders) for plane in planes]
-    pending.append(stores.checks(clusters.management, planes, orders))
+    pending.append(stores.checks(clusters.management, planes, systems.admitted(orders, planes)))
     results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
     results += map(_duplicates, planes)
     results += map(spelling.checks, listed)
@@ -115,7 +116,7 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     if condition is None and only_infrastructure:
         return [*checks, ok(AREA, f"{plane.key}: has no admin credential, and serves only databases or vhosts")]
     if condition is None:
-        remedy = f"add {plane.namespace} to the chart's planes.serve" if plane.external else "start its operator"
+        remedy = settings.serve(plane.namespace) if plane.external else "start its operator"
         return [
             *checks,
             fail(AREA, f"{plane.key}: AdminCredentialReady is not True, because nothing serves it", remedy),
@@ -203,5 +204,5 @@ def _not_onboarded(plane: ControlPlane) -> Check:
     if not _has_only_infrastructure(plane):  # the plane's own operator sets the condition
         return fail(AREA, text, "onboard its database: c5c3-orders openbao setup-database-tenant")
     if condition is None:
-        return fail(AREA, f"{text}, because nothing serves it", f"add {plane.namespace} to the chart's planes.serve")
+        return fail(AREA, f"{text}, because nothing serves it", settings.serve(plane.namespace))
     return fail(AREA, f"{text}: {condition.message or condition.reason}")

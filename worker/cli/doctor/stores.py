@@ -23,12 +23,13 @@ from worker.cli.plane.names import some
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET_STORE, STORE_KINDS
 from workflows.api.meta import find
+from workflows.reconcile import settings
 
 AREA = "planes"
 _SECONDS = 5.0
 _NO_STORE = (
-    "a served plane creates it with the chart's planes.openBaoURL, and any other plane's operator in each namespace"
-    " that may register; or run c5c3-orders openbao setup-eso-tenant NAMESPACE"
+    f"without OpenBao, turn the backup off ({settings.NO_BACKUP}). With it, set {settings.OPENBAO_URL} for a served"
+    " plane, or run `c5c3-orders openbao setup-eso-tenant NAMESPACE`"
 )
 
 

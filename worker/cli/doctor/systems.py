@@ -1,4 +1,8 @@
-"""The systems that only some kinds of order need. An absent one is a failure only if such an order exists."""
+"""The systems that only some kinds of order need.
+
+An absent one is a failure only if a plane admits an order that needs it. A tenant can write any order, but an order
+that its plane refuses would not be helped by installing anything.
+"""
 
 from __future__ import annotations
 
@@ -6,16 +10,40 @@ from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
 from worker.cli.doctor.check import Check, fail, warn
+from worker.cli.doctor.waits import is_frozen
 from worker.cli.orders import Order
 from workflows.api import kinds
+from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
+from workflows.reconcile import settings
 
 AREA = "management"
 
 STORE_DISABLES = (
-    "MariaDBDatabase, KeystoneService with an account, and with backup.enabled also KeystoneUser,"
+    "MariaDBDatabase, KeystoneService with an account, and with the backup also KeystoneUser,"
     " KeystoneApplicationCredential and RabbitMQVhost"
 )
+
+
+def admitted(orders: Sequence[Order], planes: Sequence[ControlPlane]) -> list[Order]:
+    """Returns the orders whose plane consents to their namespace, and has what they order."""
+    by_key = {plane.key: plane for plane in planes}
+    return [order for order in orders if _is_admitted(order, by_key.get(order.control_plane))]
+
+
+def _is_admitted(order: Order, plane: ControlPlane | None) -> bool:
+    if plane is None or is_frozen(order):
+        return False
+    if order.kind == kinds.KEYSTONE_SERVICE.kind:
+        return plane.registers(order.namespace)
+    if not plane.assigns(order.namespace, order.ref.cluster):
+        return False
+    if _is_database(order):
+        return plane.issues_credentials
+    if order.kind == kinds.RABBITMQ_VHOST.kind:
+        messaging = plane.spec.infrastructure.messaging
+        return messaging is not None and bool(messaging.cluster_ref.name)
+    return plane.admin_credential_ready
 
 
 def needs_store(order: Order) -> bool:
@@ -70,7 +98,7 @@ SYSTEMS = (
         (kinds.SECRET_STORE, kinds.PUSH_SECRET, kinds.EXTERNAL_SECRET, kinds.VAULT_DYNAMIC_SECRET),
         STORE_DISABLES,
         needs_store,
-        "install External Secrets with its generators; users and credentials do without it by backup.enabled=false",
+        f"install External Secrets with its generators, or turn the backup off ({settings.NO_BACKUP})",
     ),
     OptionalSystem("cert-manager", (kinds.CERTIFICATE,), "MariaDBDatabase", _is_database, "install cert-manager"),
     OptionalSystem(

@@ -32,7 +32,7 @@ def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
         warnings.append(_warning("Keystone does not answer K-ORC's requests for", unanswered))
     if unrotated:
         warnings.append(_warning("a requested rotation has not replaced the credential of", unrotated))
-    if frozen := [order for order in served if _is_frozen(order)]:
+    if frozen := [order for order in served if is_frozen(order)]:
         fact = "these orders lack their plane's consent and are frozen, so nothing is created, rotated or repaired:"
         warnings.append(_warning(fact, frozen))
     return warnings
@@ -43,7 +43,7 @@ def _warning(fact: str, orders: Sequence[Order]) -> Check:
     return warn(AREA, f"{fact} {some(names)}", f"c5c3-orders explain {names[0]}")
 
 
-def _is_frozen(order: Order) -> bool:
+def is_frozen(order: Order) -> bool:
     """True if the plane does not consent to the order. A namespace that is revoked has a check of its own."""
     if order.deleting:
         return False  # a frozen order can be deleted

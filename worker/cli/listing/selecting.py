@@ -5,11 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from worker.cli import orders
-from worker.cli.arguments import Selection
+from worker.cli.arguments import MANAGEMENT, Selection
 from worker.cli.errors import complain
 from worker.cli.orders import TARGETS, Listed, Order, OrderSource, Unread
 from worker.cli.reach import Reach
 from workflows.api.kinds import CONTROL_PLANE, Kind
+from workflows.reconcile import settings
 
 
 @dataclass(frozen=True)
@@ -52,13 +53,19 @@ async def sources(reach: Reach, selection: Selection) -> tuple[list[OrderSource]
 
 
 def report_unread(listed: Listed) -> None:
-    """Prints a line for each failure, and one line for everything that the user may not list."""
+    """Prints a line for each failure, and one line each for the missing CRDs and for what the user may not list."""
     hidden = []
+    undefined = []
     for failure in listed.unread:
         if failure.forbidden:
             hidden.append("target clusters" if failure.what == TARGETS else failure.what)
+        elif failure.unserved and failure.cluster == MANAGEMENT:
+            undefined.append(failure.what)
         else:
             complain(failure.sentence)
+    if undefined:
+        lacking = ", ".join(undefined) if listed.answered else "the orders"
+        complain(f"error: the cluster lacks the CRDs of {lacking}. The chart installs them, or: {settings.INSTALL}")
     if not hidden:
         return
     if not listed.answered:

@@ -32,7 +32,6 @@ _PROJECT_DOMAIN = Option(
     metavar="NAME",
     help="The domain of each --project. Default: the plane's.",
 )
-_CONNECTION = [option for option in verbs.COMMON if option.name in ("kubeconfig", "context")]
 
 
 def _group(help_: str) -> Option:
@@ -72,7 +71,7 @@ def plane() -> None:
         Option(["--keep-assigned"], is_flag=True, help="Also print the namespaces that the live plane admits."),
         Option(["--whole-cacert"], is_flag=True, help="Keep the CA certificates that Keystone does not need too."),
         Option(["--without-secret"], is_flag=True, help="Print the ControlPlane alone, for Git."),
-        *_CONNECTION,
+        *verbs.CLUSTER,
     ],
 )
 def _init_plane(namespace: str | None, **given: Any) -> None:
@@ -96,7 +95,7 @@ def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], cli
         *options,
         Option(["--dry-run"], is_flag=True, help="Report the change, and write nothing."),
         verbs.output(),
-        *_CONNECTION,
+        *verbs.CLUSTER,
     ]
     return plane.command(name, params=params)
 

@@ -10,7 +10,6 @@ the output lacks, and adds them with `--keep-assigned`.
 
 from __future__ import annotations
 
-import asyncio
 import json
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
@@ -19,14 +18,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-import yaml
-
-from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
-from activities.clients.kube.kubeconfig import BadKubeconfig
-from worker.cli import kubeconfig as kubeconfigs
 from worker.cli.arguments import Assignment
 from worker.cli.errors import NotDone, complain
+from worker.cli.manifests import printing
 from worker.cli.plane import authority, config, login, roles
 from worker.cli.plane.authority import Authority
 from worker.cli.plane.config import AdminCloud
@@ -41,7 +36,6 @@ from workflows.logins import clouds
 
 _RELEASE = "2025.2"
 """The definition requires a release. Nothing reads it for an External plane."""
-_CLUSTER_SECONDS = 10
 _NAMED = 3
 """The number of namespaces that a warning names."""
 _ANNOTATION_BYTES = 255 * 1024
@@ -74,7 +68,7 @@ def manifests(
         in_ldap = login.seems_to_be_in_ldap(session, cloud, admin)
         can_lapse = login.can_become_inactive(session, cloud, admin.user_id)
     ca = _authority(cloud, admin, whole=whole_cacert)
-    live = asyncio.run(_live_plane(namespace, name, kubeconfig, context, required=keep_assigned))
+    live = _live_plane(namespace, name, kubeconfig, context, required=keep_assigned)
 
     complain(_summary(cloud, admin, ca))
     _warn_about_login(cloud, admin, in_ldap=in_ldap, chose_interface=interface is not None)
@@ -89,7 +83,7 @@ def manifests(
         plane["spec"]["namespaceAssignments"] = consents.entries
     if len(json.dumps(plane, separators=(",", ":"))) > _ANNOTATION_BYTES:
         complain("warning: a plane of this size needs `kubectl apply --server-side --force-conflicts`")
-    return yaml.dump_all([plane] if without_secret else [secret, plane], Dumper=_KubectlDumper, sort_keys=False)
+    return printing.as_yaml([plane] if without_secret else [secret, plane])
 
 
 def _authority(cloud: AdminCloud, admin: Admin, *, whole: bool) -> Authority:
@@ -142,22 +136,16 @@ def _warn_about_login(cloud: AdminCloud, admin: Admin, *, in_ldap: bool, chose_i
         complain(f"warning: tenants receive {cloud.auth_url}, which is not the public endpoint {public}")
 
 
-async def _live_plane(
+def _live_plane(
     namespace: str, name: str, kubeconfig: Path | None, context: str | None, *, required: bool
 ) -> Object | None:
     """Returns the plane that the cluster has, or None. An unreachable cluster is an error only if it is `required`."""
     try:
-        cluster = await kubeconfigs.connect(kubeconfig, context)
-        try:
-            return await asyncio.wait_for(cluster.get(CONTROL_PLANE, namespace, name), _CLUSTER_SECONDS)
-        finally:
-            await cluster.close()
-    except NotServed:
-        return None
-    except (BadKubeconfig, ClusterError, TimeoutError) as error:
+        return printing.read(CONTROL_PLANE, namespace, name, kubeconfig, context)
+    except printing.Unreachable as error:
         if not required:
-            return None  # the manifests may be for a cluster that does not exist yet
-        raise NotDone(f"the live plane cannot be read: {str(error) or 'the cluster does not answer'}") from None
+            return None
+        raise NotDone(f"the live plane cannot be read: {error}") from None
 
 
 def _consents(
@@ -227,17 +215,6 @@ def _objects(name: str, namespace: str, cloud: AdminCloud, admin: Admin, ca: str
         },
     }
     return secret, plane
-
-
-class _KubectlDumper(yaml.SafeDumper):
-    """A YAML dumper that also quotes strings such as `1e3` and `y`, which kubectl would read as number or boolean."""
-
-    def represent_str(self, data: str) -> yaml.ScalarNode:
-        plain = data[:1].isalpha() and data.lower() not in ("y", "n")
-        return self.represent_scalar("tag:yaml.org,2002:str", data, style=None if plain else '"')
-
-
-_KubectlDumper.add_representer(str, _KubectlDumper.represent_str)
 
 
 def _document(cloud: AdminCloud, admin: Admin, name: str) -> str:

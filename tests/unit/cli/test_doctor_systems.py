@@ -1,0 +1,61 @@
+"""The doctor fails for what the installation lacks, and not for a tenant's mistakes."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from worker.cli.doctor import leftovers, systems
+from worker.cli.orders import order_of
+from workflows.api import kinds
+from workflows.api.controlplane import ControlPlane
+
+DATABASE = {"clusterRef": {"name": "mariadb"}, "credentialsMode": "Dynamic"}
+INFRASTRUCTURE = {"database": DATABASE, "messaging": {"clusterRef": {"name": "rabbitmq"}}}
+KEYSTONE_ONLY = {"services": {"keystone": {"mode": "External"}}}
+
+
+def plane(spec):
+    spec = {**spec, "namespaceAssignments": [{"namespace": "books"}]}
+    return ControlPlane.model_validate({"metadata": {"name": "mine", "namespace": "my-cloud"}, "spec": spec})
+
+
+def order(kind, namespace="books", conditions=(), **meta):
+    raw = {
+        "metadata": {"name": "one", "namespace": namespace, **meta},
+        "spec": {"controlPlaneRef": {"name": "mine", "namespace": "my-cloud"}},
+        "status": {"conditions": list(conditions)},
+    }
+    return order_of(kind, "management", raw)
+
+
+@pytest.mark.parametrize("kind", [kinds.MARIADB_DATABASE, kinds.RABBITMQ_VHOST])
+def test_missing_operator_is_a_failure_only_for_an_order_that_its_plane_admits(kind):
+    def fails(one, *planes):
+        checks = systems.checks(systems.OPTIONAL, systems.admitted([one], planes))
+        return any(check.state.value == "fail" for check in checks)
+
+    offering = plane({"infrastructure": INFRASTRUCTURE})
+    assert fails(order(kind), offering)
+    assert not fails(order(kind), plane(KEYSTONE_ONLY))
+    assert not fails(order(kind, "unassigned"), offering)
+    assert not fails(order(kind))
+
+
+@pytest.mark.parametrize(
+    ("type_", "reason", "state"),
+    [
+        ("UserReady", "Deleting", "fail"),
+        ("UserReady", "ReferencedByRoleAssignments", "warn"),
+        ("Ready", "Paused", "warn"),
+    ],
+)
+def test_long_deletion_is_a_failure_unless_its_tenant_holds_it(type_, reason, state):
+    deleted = order(
+        kinds.KEYSTONE_USER,
+        conditions=[{"type": type_, "status": "False", "reason": reason, "message": ""}],
+        deletionTimestamp=(datetime.now(UTC) - timedelta(hours=1)).isoformat(),
+        finalizers=["c5c3.io/keystoneuser-teardown"],
+    )
+    assert [check.state.value for check in leftovers.stuck([deleted], 600)] == [state]

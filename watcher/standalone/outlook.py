@@ -1,0 +1,52 @@
+"""Warns at the start of `run` if its settings leave orders unserved, and names the option that helps."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster, Object
+from worker.cli.orders import conditions_of
+from worker.settings import WorkerSettings
+from workflows.api.kinds import CONTROL_PLANE, STORE_KINDS
+from workflows.controlplane.rivals import is_servable
+
+
+async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
+    found = []
+    with suppress(ClusterError):  # the other checks report it
+        if text := _unserved_planes((await cluster.list(CONTROL_PLANE))["items"], settings):
+            found.append(text)
+        if settings.backup and not settings.planes_openbao_url and not await _has_store(cluster):
+            found.append(
+                "no user or application credential can be delivered, because their backup needs OpenBao and the cluster"
+                " has no secret store. Add --no-backup (in the chart: backup.enabled=false), or prepare OpenBao"
+            )
+    return found
+
+
+def _unserved_planes(planes: list[Object], settings: WorkerSettings) -> str:
+    if settings.serve_beside_reference:
+        return ""
+    silent = [plane for plane in planes if is_servable(plane) and not conditions_of(plane)]
+    if namespaces := sorted({plane["metadata"]["namespace"] for plane in silent} - settings.plane_namespaces):
+        return (
+            f"no order of the ControlPlanes in {', '.join(namespaces)} can be served. Add --serve"
+            f" {','.join(namespaces)} (in the chart: planes.serve)"
+        )
+    if not planes and not settings.serve_planes:
+        return (
+            "no order can be served, because no namespace is served. Add --serve NAMESPACE (in the chart: planes.serve)"
+            " with the namespace for your ControlPlane"
+        )
+    return ""
+
+
+async def _has_store(cluster: Cluster) -> bool:
+    for kind in STORE_KINDS.values():
+        try:
+            if (await cluster.list(kind, metadata_only=True))["items"]:
+                return True
+        except NotServed:
+            continue
+    return False

@@ -1,0 +1,67 @@
+"""The doctor for a tenant, who can read only the orders of a namespace, and cannot reach Temporal."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.clusters import Clusters
+from worker.cli import orders
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.doctor.check import Check, fail, ok, skip, warn
+from worker.cli.orders import Order
+from worker.cli.plane.names import some
+from worker.cli.reach import Reach, forbidden
+from workflows.api.kinds import CONTROL_PLANE, LEASE
+from workflows.reconcile.naming import WATCHER_LEASE
+
+AREA = "orders"
+_PATIENCE = timedelta(minutes=2)
+"""An older order without a status shows that nothing serves it."""
+
+
+async def is_tenant(reach: Reach) -> bool:
+    """True if the caller may read neither the ControlPlanes nor the watcher's Lease."""
+    with suppress(Exception):  # the checks of the cluster report it
+        cluster = (await reach.clusters()).management
+        for kind, namespace in ((CONTROL_PLANE, None), (LEASE, reach.settings.operator_namespace)):
+            try:
+                await cluster.list(kind, namespace, name=WATCHER_LEASE, metadata_only=True)
+            except ClusterError as error:
+                if forbidden(error):
+                    continue
+            return False
+        return True
+    return False
+
+
+async def checks(reach: Reach, namespace: str | None) -> list[Check]:
+    unchecked = skip("management", "only the platform team can check the installation, with a cluster-wide login")
+    namespace = namespace or reach.context_namespace
+    if not namespace:
+        return [unchecked, skip(AREA, "add -n NAMESPACE to check your orders")]
+    return [unchecked, *await _orders(await reach.clusters(), reach, namespace)]
+
+
+async def _orders(clusters: Clusters, reach: Reach, namespace: str) -> list[Check]:
+    kinds = [kind for kind in reach.kinds.values() if kind != CONTROL_PLANE]
+    listed = await orders.listed(clusters, kinds, namespace, MANAGEMENT)
+    if not listed.answered:
+        return [warn(AREA, f"you cannot list the orders of namespace {namespace}", "name your own with -n NAMESPACE")]
+    results = []
+    if unserved := [order for order in listed.orders if _is_overlooked(order)]:
+        text = f"nothing has reported on {_named(unserved)}, so c5c3-orders is down or does not watch {namespace}"
+        results.append(fail(AREA, text, "tell your platform team"))
+    if waiting := [order for order in listed.orders if order.reasons and not order.ready]:
+        results.append(warn(AREA, f"not Ready: {_named(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide"))
+    ready = sum(order.ready for order in listed.orders)
+    return [*results, ok(AREA, f"{ready} of {len(listed.orders)} orders in {namespace} are Ready")]
+
+
+def _is_overlooked(order: Order) -> bool:
+    return not order.reasons and order.created is not None and order.created < datetime.now(UTC) - _PATIENCE
+
+
+def _named(listed: list[Order]) -> str:
+    return some([f"{order.kind}/{order.name}" for order in listed])

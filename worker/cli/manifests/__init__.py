@@ -1,0 +1,1 @@
+"""The commands that print manifests for `kubectl apply`: `install` and `new`."""

@@ -1,0 +1,61 @@
+"""Writes YAML that kubectl reads correctly, and reads the cluster if there is one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from pathlib import Path
+
+import yaml
+
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.kubeconfig import BadKubeconfig
+from worker.cli import kubeconfig as kubeconfigs
+from workflows.api.kinds import Kind
+
+_CLUSTER_SECONDS = 10
+
+
+class Unreachable(Exception):
+    """The cluster cannot be read. The manifests may be meant for Git, or for a cluster that does not exist yet."""
+
+
+def as_yaml(objects: Sequence[Object]) -> str:
+    return yaml.dump_all(objects, Dumper=_KubectlDumper, sort_keys=False)
+
+
+def namespace_object(name: str) -> Object:
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+
+
+def read(kind: Kind, namespace: str | None, name: str, kubeconfig: Path | None, context: str | None) -> Object | None:
+    """Returns the live object, or None if the cluster lacks it or its kind. Raises Unreachable."""
+
+    async def get() -> Object | None:
+        cluster = await kubeconfigs.connect(kubeconfig, context)
+        try:
+            return await asyncio.wait_for(cluster.get(kind, namespace, name), _CLUSTER_SECONDS)
+        finally:
+            await cluster.close()
+
+    try:
+        return asyncio.run(get())
+    except NotServed:
+        return None
+    except (BadKubeconfig, ClusterError, TimeoutError) as error:
+        raise Unreachable(str(error) or "the cluster does not answer") from None
+
+
+class _KubectlDumper(yaml.SafeDumper):
+    """A YAML dumper that also quotes strings such as `1e3` and `y`, which kubectl would read as number or boolean."""
+
+    def represent_str(self, data: str) -> yaml.ScalarNode:
+        plain = data[:1].isalpha() and data.lower() not in ("y", "n")
+        return self.represent_scalar("tag:yaml.org,2002:str", data, style=None if plain else '"')
+
+    def ignore_aliases(self, data: object) -> bool:
+        return True
+
+
+_KubectlDumper.add_representer(str, _KubectlDumper.represent_str)

@@ -1,0 +1,81 @@
+"""`new team`: prints the orders that a team needs for its first login."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from activities.clients.kube.cluster import Object
+from worker.cli.arguments import GroupName
+from worker.cli.errors import NotDone, complain
+from worker.cli.manifests import printing
+from workflows.api import kinds
+from workflows.api.kinds import Kind
+from workflows.reconcile.naming import LABEL_LIMIT
+
+
+def manifests(
+    *,
+    name: str,
+    namespace: str,
+    plane: tuple[str, str],
+    project: Object,
+    roles: Sequence[str],
+    groups: Sequence[GroupName],
+    with_namespace: bool,
+    kubeconfig: Path | None,
+    context: str | None,
+) -> str:
+    """Returns the YAML. Raises NotDone.
+
+    plane    its namespace and name
+    project  the KeystoneProject's spec, without the plane
+    """
+
+    def order(kind: Kind, order_name: str, spec: Object) -> Object:
+        return {
+            "apiVersion": kind.api_version,
+            "kind": kind.kind,
+            "metadata": {"name": order_name, "namespace": namespace},
+            "spec": {"controlPlaneRef": {"name": plane[1], "namespace": plane[0]}, **spec},
+        }
+
+    # The user cannot be called like the credential, because each delivers a Secret under its own name.
+    user = f"{name}-owner"
+    as_user = {"userRef": {"name": user}, "projectRef": {"name": name}}
+    orders = [order(kinds.KEYSTONE_PROJECT, name, project), order(kinds.KEYSTONE_USER, user, {})]
+    for role in roles:
+        orders.append(order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _joined(user, role), {**as_user, "role": role}))
+    orders.append(order(kinds.KEYSTONE_APPLICATION_CREDENTIAL, name, {**as_user, "secret": {"cloudName": name}}))
+    for group in groups:
+        named = {"name": group.name, "domainName": group.domain} if group.domain else {"name": group.name}
+        for role in roles:
+            spec = {"group": named, "projectRef": {"name": name}, "role": role}
+            orders.append(order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _joined(name, group.name, group.domain, role), spec))
+    _check_names(orders)
+
+    if with_namespace:
+        return printing.as_yaml([printing.namespace_object(namespace), *orders])
+    with suppress(printing.Unreachable):
+        if printing.read(kinds.NAMESPACE, None, namespace, kubeconfig, context) is None:
+            complain(f"warning: the cluster has no namespace {namespace}. Add --with-namespace, or name another by -n")
+    return printing.as_yaml(orders)
+
+
+def _joined(*parts: str) -> str:
+    """Returns an object's name from Keystone's names, which may have any character."""
+    return re.sub("[^a-z0-9]+", "-", " ".join(parts).lower()).strip("-")
+
+
+def _check_names(orders: Sequence[Object]) -> None:
+    seen = set()
+    for order in orders:
+        kind = order["kind"]
+        name = order["metadata"]["name"]
+        if len(name) > LABEL_LIMIT:
+            raise NotDone(f"the {kind} {name} would have more than {LABEL_LIMIT} characters. Use a shorter NAME", 2)
+        if (kind, name) in seen:
+            raise NotDone(f"two {kind}s would be called {name}. Leave one --role or --group out, and add it by hand", 2)
+        seen.add((kind, name))
