@@ -16,10 +16,10 @@ from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.children.state import ChildState, Phase, decide_declared, ready_detail
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.delivery import LOGIN_KEYS
-from workflows.mariadbdatabase.manifests import REPLACES, REVOKED, REVOKED_UP_TO, Body, DatabaseOrder
+from workflows.mariadbdatabase.manifests import REFRESH_PASSED_ON, REPLACES, REVOKED, REVOKED_UP_TO, Body, DatabaseOrder
 from workflows.reconcile.decision import Decision, Write, annotate, patch
 from workflows.reconcile.observed import Seen, mention
-from workflows.reconcile.times import parsed
+from workflows.reconcile.times import nearest, parsed, rfc3339
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
 OVERDUE_SECONDS = 26 * 3600.0
@@ -28,6 +28,9 @@ OVERDUE_SECONDS = 26 * 3600.0
 The order is reconciled at that time, because External Secrets keeps its last condition between refreshes and reports
 nothing while it is down.
 """
+
+REFRESH_PAUSE = timedelta(minutes=10)
+"""The least time between two fetches for the annotation `REFRESH`. Each makes an SQL user that lasts for two days."""
 
 
 def decide_credential(order: DatabaseOrder, seen: Seen, dropped_user: str = "") -> Decision:
@@ -50,12 +53,15 @@ def decide_credential(order: DatabaseOrder, seen: Seen, dropped_user: str = "") 
         return replace(obstacle, fields=fields, writes=obstacle.writes or requests)
 
     message = f"Schema {order.schema_name!r} exists, and role {order.role_name} issues credentials for it."
+    postponed_to = _refresh_postponed_to(order, seen)
+    if postponed_to is not None:
+        message += f" The annotation {REFRESH} was used recently, and is served again at {rfc3339(postponed_to)}."
     verdict = Verdict(
         type=reasons.DATABASE_READY,
         status=True,
         reason=reasons.PROVISIONED,
         message=message,
-        until=_overdue_at(order, seen),
+        until=nearest(seen.now, _overdue_at(order, seen), postponed_to),
     )
     return Decision(verdict=verdict, writes=requests, fields={**fields, "databaseName": order.schema_name})
 
@@ -69,6 +75,8 @@ def new_requests(order: DatabaseOrder, seen: Seen) -> dict[str, str]:
     if recorded is None:
         return {}
     requests = {REFRESH: order.refresh, REPLACES: order.replaces, REVOKED_UP_TO: order.revokes}
+    if _refresh_postponed_to(order, seen) is not None:
+        del requests[REFRESH]
     return {key: value for key, value in requests.items() if value and value != recorded.get(key)}
 
 
@@ -187,10 +195,22 @@ def _record_requests(order: DatabaseOrder, seen: Seen) -> tuple[Write, ...]:
     annotations = new_requests(order, seen)
     if not annotations:
         return ()
+    if REFRESH in annotations:
+        annotations[REFRESH_PASSED_ON] = rfc3339(seen.now)
     secret = seen.of(manifests.credentials(order))
     if REVOKED_UP_TO in annotations and secret is not None and secret.data.get("username"):
         annotations[REVOKED] = secret.data["username"]  # the order is not Ready until another user is fetched
     return (patch(manifests.external_secret(order), {"metadata": {"annotations": annotations}}),)
+
+
+def _refresh_postponed_to(order: DatabaseOrder, seen: Seen) -> datetime | None:
+    """Returns when a new value of the annotation `REFRESH` is served, if it has come too soon after the last one."""
+    if not order.refresh or order.refresh == _recorded(order, seen, REFRESH):
+        return None
+    last = parsed(_recorded(order, seen, REFRESH_PASSED_ON) or "")
+    if last is None or seen.now >= last + REFRESH_PAUSE:
+        return None
+    return last + REFRESH_PAUSE
 
 
 def _annotations(order: DatabaseOrder, seen: Seen) -> dict[str, str] | None:

@@ -52,6 +52,9 @@ REVOKED = "c5c3.io/revoked-user"
 REPLACES = "c5c3.io/replaces"
 """Annotation of the ExternalSecret: the credential whose replacement was requested. Setting it causes one fetch."""
 
+REFRESH_PASSED_ON = "c5c3.io/refresh-passed-on-at"
+"""Annotation of the ExternalSecret: when the order's annotation for a refresh has last caused a fetch."""
+
 REVOKED_UP_TO = "c5c3.io/revoked-up-to"
 """Annotation of the ExternalSecret: the credentials that were issued up to this time are revoked."""
 
@@ -113,6 +116,11 @@ def credentials_name(order: OrderRef) -> str:
     return f"{prefix(order)}credentials"
 
 
+def unrevoked_name(order: OrderRef) -> str:
+    """Returns the name of the Lease that records that the users of a deleted order have not been revoked."""
+    return f"{prefix(order)}unrevoked"
+
+
 def role_name(order: OrderRef, plane_namespace: str) -> str:
     """Returns the name of the order's role in OpenBao. A plane may use only the roles below `order.<namespace>.`."""
     return f"order.{plane_namespace}.{prefix(order).removesuffix('-')}"
@@ -124,7 +132,7 @@ def claiming_role_name(order: OrderRef, plane_namespace: str) -> str:
 
 
 def checking_role_name(order: OrderRef, plane_namespace: str) -> str:
-    """Returns the name of the temporary role that looks the delivered user up on the server."""
+    """Returns the name of the temporary role that looks users up on the server."""
     return f"order.{plane_namespace}.{prefix(order)}check"
 
 

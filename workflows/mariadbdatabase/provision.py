@@ -89,6 +89,15 @@ def foreign_schema(order: DatabaseOrder, key: str) -> Decision:
     )
 
 
+def users_are_left(order: DatabaseOrder) -> Decision:
+    """Refuses to create a schema that the users of an earlier schema with its name could open."""
+    return refuse(
+        reasons.COLLISION,
+        f"Schema {order.schema_name!r} is not created, because SQL users of an earlier schema with that name would"
+        f" open it. Order under another databaseName. {schema.describe_drop(order.schema_name)}.",
+    )
+
+
 def not_onboarded(message: str) -> Decision:
     """Waits until OpenBao's connection to the MariaDB allows the roles of orders."""
     return wait(reasons.WAITING_FOR_CREDENTIALS, message)
@@ -113,7 +122,7 @@ def _declares_schema(database: Child, order: DatabaseOrder) -> bool:
 
 
 def _check_earlier_database(order: DatabaseOrder, seen: Seen) -> Decision | None:
-    """Refuses to reuse a Database that an earlier order of this name has left for another schema.
+    """Refuses to reuse a Database that an earlier order of this name has left for another schema, or has deleted.
 
     That happens if the earlier order lost its finalizer. An edit of the Database would skip the claim of the new name.
     """
@@ -121,6 +130,9 @@ def _check_earlier_database(order: DatabaseOrder, seen: Seen) -> Decision | None
     live = seen.of(body)
     if live is None or not order.new or not manifests.marks(order.ref, order.uid).own(live.metadata):
         return None
+    if live.deleting:
+        # Its claim may be released and its schema dropped, so the Database does not show whose the name is.
+        return wait(reasons.WAITING_FOR_DATABASE, f"{mention(body)} is still being deleted.")
     former = manifests.schema_of(live.spec, live.metadata.name)
     if former == order.schema_name:
         return None

@@ -10,20 +10,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import timedelta
 from enum import Enum
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.meta import Model, find
-from workflows.api.openbao import creds_path
+from workflows.api.openbao import CLIENT, creds_path
 from workflows.api.orders.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
 from workflows.children.controller import Retrying
 from workflows.children.declared import Beside, Children
 from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.removal import EXTERNAL_SECRETS
 from workflows.delivery.secret import DELIVERED_SECRET
-from workflows.mariadbdatabase import manifests
+from workflows.mariadbdatabase import manifests, schema
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.order import OrderRef
@@ -34,6 +35,9 @@ FETCHES = Children(EXTERNAL_SECRET, controller=EXTERNAL_SECRETS)
 GENERATORS = Children(VAULT_DYNAMIC_SECRET, controller=EXTERNAL_SECRETS)
 DATABASES = Children(DATABASE, Beside.KEYSTONE, controller=Retrying("mariadb-operator"))
 CHILDREN = (FETCHES, GENERATORS, DATABASES, DELIVERED_SECRET)
+
+CERTIFICATE_WAIT = timedelta(minutes=5)
+"""How long a removal waits for the Secret of the client certificate, which is missing for seconds at each renewal."""
 
 
 class Fate(Enum):
@@ -104,6 +108,19 @@ def decide_children(
     return replace(removing, writes=(*before, *policies, *after))
 
 
+def decide_rescue(marks: Marks, seen: Seen) -> Removing:
+    """Keeps the schema of a live order whose Database was deleted by hand, if mariadb-operator has not dropped it yet.
+
+    The operator may get to it hours later, and would then drop whichever schema has the name.
+    """
+    writes = [
+        patch(reference_to(database), {"spec": {"cleanupPolicy": manifests.SKIP}}, log="its schema is kept")
+        for database in own_databases(marks, seen)
+        if database.deleting and database.spec.get("cleanupPolicy") != manifests.SKIP
+    ]
+    return Removing(writes=tuple(writes))
+
+
 def own_databases(marks: Marks, seen: Seen) -> list[Child]:
     return [child for child in seen.of_kind(DATABASE) if marks.sweeps(DATABASE, child.metadata)]
 
@@ -128,6 +145,24 @@ def describe_unrevoked(role: str) -> str:
     return (
         f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
         f" answer; if it is gone for good, run `bao lease revoke -force -prefix {creds_path(role)}`"
+    )
+
+
+def describe_missing_certificate(plane_namespace: str) -> str:
+    return (
+        f"cert-manager to issue Secret {plane_namespace}/{CLIENT}, without which the SQL users cannot be dropped. After"
+        " five minutes the deletion goes on, and the users work until their leases expire"
+    )
+
+
+def describe_unleased(schema_name: str, delivered: bytes) -> str:
+    return f"SQL users for which OpenBao has no lease to be dropped. {schema.describe_drop(schema_name, delivered)}"
+
+
+def describe_unchecked(schema_name: str) -> str:
+    return (
+        f"the MariaDB to confirm that no issued user of schema {schema_name!r} is left. OpenBao cannot query it; if it"
+        " is gone for good, have the platform team delete its MariaDB object"
     )
 
 

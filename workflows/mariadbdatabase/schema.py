@@ -32,6 +32,9 @@ CHARACTER_SET = "utf8mb4"
 COLLATION = "utf8mb4_unicode_520_ci"
 """The collation of the schemas that mariadb-operator creates. No server has it by default."""
 
+_ISSUED = "v-%-order.%"
+"""Matches the user names that OpenBao's default template gives to the roles of orders."""
+
 
 def is_identifier(schema: str) -> bool:
     return _IDENTIFIER.fullmatch(schema) is not None
@@ -59,12 +62,19 @@ def role(schema: str, keystone_namespace: str) -> Role:
     }
 
 
-def claiming(schema: str, key: str, keystone_namespace: str) -> Role:
-    """Returns the role that creates the schema with this key. It fails with `TAKEN` if the schema is foreign."""
+def claiming(schema: str, key: str, keystone_namespace: str, *, is_new: bool = False) -> Role:
+    """Returns the role that creates the schema with this key. It fails with `TAKEN` if the schema is foreign.
+
+    is_new  it also fails if users of an earlier schema are left, because MariaDB keeps grants by the schema's name
+    """
     create = f"CREATE DATABASE IF NOT EXISTS `{schema}` CHARACTER SET {CHARACTER_SET} COMMENT '{key}'"
     check = _fail_if_foreign(schema, key)
-    # The second check finds a foreign schema that has appeared since the first.
-    return statement_role(keystone_namespace, check, create, check)
+    checks = [check]
+    if is_new:
+        exists = f"EXISTS(SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}')"
+        checks.append(_fail_if_any(f"{select_issued(schema)} AND NOT {exists}"))
+    # The last check finds a foreign schema that has appeared since the first.
+    return statement_role(keystone_namespace, *checks, create, check)
 
 
 def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool) -> Role:
@@ -102,6 +112,36 @@ def checking(username: bytes, keystone_namespace: str) -> Role:
     grants = f"SELECT 1 FROM mysql.db WHERE User=X'{username.hex()}'"
     check = statement_role(keystone_namespace, _fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({grants})"))
     return {**check, "revocation_statements": ["DO 0"]}
+
+
+def without_users(schema: str, delivered: bytes, keystone_namespace: str) -> Role:
+    """Returns the role that fails with `TAKEN` if an issued user has a grant on the schema. It changes nothing.
+
+    schema     empty if it is unknown
+    delivered  a user that counts whatever its name is, because OpenBao may have another template. It may be empty
+    """
+    queries = []
+    if is_identifier(schema):
+        queries.append(select_issued(schema))
+    if delivered:
+        queries.append(f"SELECT User FROM mysql.db WHERE User=X'{delivered.hex()}'")
+    checks = map(_fail_if_any, queries)
+    return {**statement_role(keystone_namespace, *checks), "revocation_statements": ["DO 0"]}
+
+
+def select_issued(schema: str) -> str:
+    """Returns the query for the issued users with a grant on the schema. Messages quote it, so it has no backslash."""
+    return f"SELECT User FROM mysql.db WHERE REPLACE(Db, CHAR(92), '')='{schema}' AND User LIKE '{_ISSUED}'"
+
+
+def describe_drop(schema: str, delivered: bytes = b"") -> str:
+    """Returns the sentence that tells how to end the users for which OpenBao has no lease."""
+    users = []
+    if delivered:
+        users.append(f"the user {delivered.decode(errors='replace')} if it exists")
+    if schema:
+        users.append(f"each user that this query lists: {select_issued(schema)}")
+    return f"Ask the database's administrator to drop {', and '.join(users)}"
 
 
 def _fail_if_foreign(schema: str, key: str) -> str:

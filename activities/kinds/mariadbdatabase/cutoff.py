@@ -6,23 +6,25 @@ order makes both again, and External Secrets fetches at once.
 
 from __future__ import annotations
 
-from activities.clients.errors import OpenBaoError
+from activities.clients.errors import ClusterError, NotServed, OpenBaoError
+from activities.clients.kube.clusters import BadKubeconfig, Unregistered
+from activities.kinds.mariadbdatabase import unrevoked
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
-    decoded,
     find_openbao,
+    read_claim,
     read_client,
     request_deadline,
 )
-from activities.kinds.mariadbdatabase.revocation import has_grant, remove_role
+from activities.kinds.mariadbdatabase.revocation import fetched_user, has_users, remove_role
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.kinds import EXTERNAL_SECRET, SECRET, VAULT_DYNAMIC_SECRET
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.lockout import Lockout
 from workflows.api.openbao import CLIENT, Bao
 from workflows.children.progress import Progress, done, impossible, of_removal, pending
 from workflows.children.removal import decide_removal
-from workflows.mariadbdatabase import delivery, kind, manifests, removal
+from workflows.mariadbdatabase import delivery, kind, manifests, removal, schema
 
 _WHAT = "database users"
 
@@ -49,34 +51,60 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
 async def _drop_users(ctx: DatabaseContext) -> Progress:
     assert ctx.guard is not None
     namespace = ctx.plane.namespace
+    record = await unrevoked.read(ctx)
     async with ctx.projection_over({}, may_lack=(EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)) as projection:
         await projection.list(namespace, (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET))
         could_fetch = bool(projection.seen.of_kind(EXTERNAL_SECRET))
-        had_users = bool(projection.seen.children)
+        has_children = bool(projection.seen.children)
 
         bao = await find_openbao(ctx)
         if bao is None or not await remove_role(ctx, bao, ctx.guard):
-            if not had_users:
-                return Progress()
             cause = f"OpenBao cannot be reached without the plane's secret store and Secret {namespace}/{CLIENT}."
-            return pending(_WHAT, cause)
+            if has_children:
+                return pending(_WHAT, cause)
+            if record is None:
+                return Progress()
+            remedy = schema.describe_drop(record.schema_name)
+            return impossible(_WHAT, f"The order was deleted without revoking them. {cause} {remedy}.")
+
+        schema_name = record.schema_name if record else await _declared_schema(ctx)
+        if await _is_claimed_by_another(ctx, schema_name):
+            schema_name = ""  # as after a restore. The users of that schema are not this order's
+        if remedy := await _users_without_lease(ctx, bao, schema_name):
+            return impossible(_WHAT, f"OpenBao has no lease for some of them. {remedy}.")
         if not could_fetch:
             return done(_WHAT, delivery.OPEN_SESSIONS)
-        if user := await _user_without_lease(ctx, bao):
-            cause = f"OpenBao has no lease for the user {user}. Ask the database's administrator to drop it."
-            return impossible(_WHAT, cause)
-
         removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
-    await remove_role(ctx, bao, ctx.guard)  # a fetch may have come between the revocation and the role's deletion
+    await remove_role(ctx, bao, ctx.guard)  # a fetch that was under way may have ended only now
     return of_removal(_WHAT, removing, delivery.OPEN_SESSIONS)
 
 
-async def _user_without_lease(ctx: DatabaseContext, bao: Bao) -> str:
-    """Returns the delivered user if it has survived the revocation, as after a restore of OpenBao. Otherwise empty."""
-    secret = await ctx.management.get(SECRET, ctx.plane.namespace, manifests.credentials_name(ctx.inputs.ref))
-    user = decoded(secret).get("username")
-    if not user:
+async def _declared_schema(ctx: DatabaseContext) -> str:
+    """Returns the schema that the order's Database names, or an empty string. A lockout does not read the order."""
+    name = f"{manifests.prefix(ctx.inputs.ref)}database"
+    try:
+        keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
+        listed = await keystone.list(DATABASE, ctx.plane.keystone_namespace, name=name)
+    except NotServed:
         return ""
+    except (Unregistered, BadKubeconfig) as error:
+        raise ClusterError("reaching Keystone's cluster", 0, "Unregistered", str(error)) from None
+    return next((manifests.schema_of(raw["spec"], name) for raw in listed["items"]), "")
+
+
+async def _is_claimed_by_another(ctx: DatabaseContext, schema_name: str) -> bool:
+    plane = ctx.plane
+    mariadb = plane.database.cluster_ref.name if plane.database else ""
+    name = manifests.claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, mariadb, schema_name)
+    claim = await read_claim(ctx, name)
+    return claim is not None and claim.holder != ctx.inputs.ref.workflow_id
+
+
+async def _users_without_lease(ctx: DatabaseContext, bao: Bao, schema_name: str) -> str:
+    """Returns the remedy if users have survived the revocation, as after a restore of OpenBao. Otherwise empty."""
+    delivered = await fetched_user(ctx)
     async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(ctx.guard)) as session:
-        has_access = await has_grant(ctx, session, user)
-    return user.decode(errors="replace") if has_access else ""
+        await session.revoke(ctx.role_name)  # a fetch may have come between the revocation and the role's deletion
+        if not await has_users(ctx, session, schema_name, delivered):
+            return ""
+    return schema.describe_drop(schema_name, delivered)

@@ -28,7 +28,7 @@ from activities.kinds.mariadbdatabase.context import (
     request_deadline,
 )
 from activities.kinds.mariadbdatabase.delivery import deliver_database
-from activities.kinds.mariadbdatabase.revocation import has_grant
+from activities.kinds.mariadbdatabase.revocation import has_grant, has_users
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.errors import with_status
@@ -37,7 +37,7 @@ from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.api.openbao import CLIENT, Bao
 from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
-from workflows.mariadbdatabase import credential, kind, manifests, provision, reasons, schema
+from workflows.mariadbdatabase import credential, kind, manifests, provision, reasons, removal, schema
 from workflows.mariadbdatabase.manifests import SCHEMA_HASH
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Key, Seen, fingerprint
@@ -77,6 +77,8 @@ async def provision_database(shared: StepContext) -> Decision:
         return cluster_unavailable(reasons.DATABASE_READY, ctx.plane, error)
     async with ctx.projection_over({MARIADB: keystone, DATABASE: keystone}) as projection:
         await _read_server(ctx, projection, keystone)
+        if removal.decide_rescue(ctx.marks, projection.seen).writes:
+            await projection.drive(lambda seen: removal.decide_rescue(ctx.marks, seen))
         decision = provision.check_server_and_name(ctx.order, projection.seen)
         if decision is None:
             decision = await _provision(ctx, projection)
@@ -226,8 +228,16 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session) -> D
 
     await ctx.guard.check()
     namespace = ctx.plane.keystone_namespace
+    claiming = schema.claiming(order.schema_name, key, namespace, is_new=order.new)
+    owning = schema.owning(order.schema_name, key, namespace)
     try:
-        is_ours = await session.run(order.claiming_role_name, schema.claiming(order.schema_name, key, namespace))
+        is_ours = await session.run(order.claiming_role_name, claiming)
+        if order.new and not is_ours and await session.run(order.claiming_role_name, owning):
+            # No schema has the name, but users have grants on it. They may be this order's, from before a restore.
+            await session.revoke(order.role_name)
+            is_ours = await session.run(order.claiming_role_name, claiming)
+            if not is_ours:
+                return provision.users_are_left(order)
         if has_database and not is_ours:
             # mariadb-operator may have created the schema for the restored Database, without the key.
             is_ours = await session.run(order.claiming_role_name, schema.recreated(order.schema_name, namespace))
@@ -269,7 +279,7 @@ def _role_is_due(ctx: DatabaseContext) -> Decision:
 
 
 async def _revoke_all(ctx: DatabaseContext, session: Session, user: bytes) -> None:
-    """Revokes every credential of the order. Raises `OpenBaoError` if the delivered `user` still has access.
+    """Revokes every credential of the order. Raises `OpenBaoError` if an issued user still has access.
 
     Call it before the next credential is fetched, because it would revoke that one too.
     """
@@ -277,11 +287,9 @@ async def _revoke_all(ctx: DatabaseContext, session: Session, user: bytes) -> No
         return
     await ctx.guard.check()
     await session.revoke(ctx.order.role_name)
-    if user and await has_grant(ctx, session, user):
-        text = (
-            f"the user {user.decode(errors='replace')} still has access, because OpenBao has no lease for it: ask the"
-            " database's administrator to drop it"
-        )
+    if await has_users(ctx, session, ctx.schema_name, user):
+        remedy = schema.describe_drop(ctx.schema_name, user)
+        text = f"an SQL user still has access, because OpenBao has no lease for it. {remedy}"
         raise OpenBaoError(text, transient=False)
     _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.order.role_name})
 

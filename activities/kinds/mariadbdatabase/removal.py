@@ -3,6 +3,9 @@
 Only the first stage keeps the others from starting, because the access has to end before anything is deleted. The later
 stages do not wait for each other, so a controller that is down delays only its own children.
 
+The first stage needs the plane's client certificate. If that stays away, the removal goes on after five minutes without
+the revocation. The schema then stays claimed, and `unrevoked` records the users that are left.
+
 If the plane is gone, there is no second chance. OpenBao then gets a short time limit, and its errors are only logged.
 """
 
@@ -11,20 +14,31 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
+from http import HTTPStatus
 
 from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersStay
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Unregistered
-from activities.kinds.mariadbdatabase.context import DatabaseContext, find_openbao, is_issued, read_client
-from activities.kinds.mariadbdatabase.revocation import remove_role
+from activities.kinds.mariadbdatabase import unrevoked
+from activities.kinds.mariadbdatabase.context import (
+    DatabaseContext,
+    find_openbao,
+    is_issued,
+    read_claim,
+    read_client,
+    request_deadline,
+)
+from activities.kinds.mariadbdatabase.revocation import fetched_user, has_users, remove_role
 from activities.kinds.mariadbdatabase.schema import LeavingSchema, drop_schema, find_schema, settle_claim
+from activities.kinds.mariadbdatabase.unrevoked import Unrevoked
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from activities.step.removal import release_claims
-from workflows.api.kinds import DATABASE, MARIADB, SECRET, Kind
-from workflows.api.openbao import Bao
+from workflows.api.kinds import CERTIFICATE, DATABASE, MARIADB, SECRET, VAULT_DYNAMIC_SECRET, Kind
+from workflows.api.openbao import CLIENT, Bao
 from workflows.children.declared import Children
 from workflows.children.removal import Removing, decide_removal
 from workflows.mariadbdatabase import kind, manifests, removal, schema
@@ -44,12 +58,15 @@ async def revoke_users(shared: StepContext) -> Removing:
     ctx = DatabaseContext.of(shared)
     if ctx.guard is None:
         return Removing()  # a poll does not log in to OpenBao. The later stages show that work is left
+    bao = await _find_openbao(ctx)
     try:
-        await _revoke(ctx, ctx.guard, await _find_openbao(ctx))
+        if ctx.plane_is_gone:
+            await _revoke(ctx, ctx.guard, bao)
+            return Removing()
+        return Removing(left=await _end_users(ctx, ctx.guard, bao))
     except UsersStay as error:
         _log.warning("the deletion waits: %s", error, extra=ctx.log)
         return Removing(left=(removal.describe_unrevoked(ctx.role_name),))
-    return Removing()
 
 
 @implements(kind.STOP_FETCHING)
@@ -94,6 +111,94 @@ async def delete_leftovers(shared: StepContext) -> Removing:
     return Removing()
 
 
+async def _end_users(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None) -> tuple[str, ...]:
+    """Revokes the order's users, and has the MariaDB confirm that. Returns what the deletion waits for."""
+    record = await unrevoked.read(ctx)
+    if bao is None or not is_issued(await read_client(ctx)):
+        return await _without_login(ctx, guard, record)
+    if record is not None:
+        await unrevoked.end_wait(ctx, guard, record)
+    await _revoke(ctx, guard, bao)
+    if await _may_have_users(ctx, record) and (left := await _confirm(ctx, guard, bao)):
+        return left
+    if record is not None:
+        await unrevoked.delete(ctx, guard, record)
+    return ()
+
+
+async def _without_login(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked | None) -> tuple[str, ...]:
+    """Waits a limited time for the client certificate. After that, the deletion goes on and the users stay."""
+    namespace = ctx.plane.namespace
+    may_have_users = await _may_have_users(ctx, record)
+    # The deletion may have waited for something else before, so its own time is not enough.
+    beginnings = [ctx.inputs.order.deleted]
+    if may_have_users:
+        beginnings.append(await unrevoked.start_wait(ctx, guard, record))
+    since = max(filter(None, beginnings), default=None)
+    is_early = since is not None and datetime.now(UTC) < since + removal.CERTIFICATE_WAIT
+    if is_early and not is_issued(await read_client(ctx)) and await _has_certificate(ctx):
+        return (removal.describe_missing_certificate(namespace),)
+    if may_have_users:
+        remedy = schema.describe_drop(ctx.schema_name, await fetched_user(ctx))
+        text = "the SQL users of schema %r are not revoked, and work until their leases expire. %s"
+        _log.error(text, ctx.schema_name, remedy, extra={**ctx.log, "role": ctx.role_name})
+    return ()
+
+
+async def _has_certificate(ctx: DatabaseContext) -> bool:
+    """True if the Certificate exists from which cert-manager writes the client's Secret."""
+    try:
+        return await ctx.management.get(CERTIFICATE, ctx.plane.namespace, CLIENT) is not None
+    except NotServed:
+        return False
+
+
+async def _may_have_users(ctx: DatabaseContext, record: Unrevoked | None) -> bool:
+    """True if the issued users with a grant on the schema's name, if there are any, are this order's."""
+    plane = ctx.plane
+    try:
+        if record is None and ctx.inputs.order.status.get("roleName") != ctx.role_name:
+            # The status may be lost. No user is issued before the order has a generator.
+            name = manifests.credentials_name(ctx.inputs.ref)
+            if await ctx.read_once(ctx.management, VAULT_DYNAMIC_SECRET, plane.namespace, name) is None:
+                return False
+        if not ctx.order.mariadb:
+            return False
+        keystone = await _keystone_cluster(ctx)
+        server = await ctx.read_once(keystone, MARIADB, plane.keystone_namespace, ctx.order.mariadb)
+    except NotServed:
+        if _needs_operators(ctx):
+            raise
+        return False
+    if server is None or server["metadata"].get("deletionTimestamp"):
+        return False  # the users go with their server
+    claim = await read_claim(ctx, manifests.claim(ctx.order))
+    return claim is None or claim.holder == ctx.inputs.ref.workflow_id
+
+
+async def _confirm(ctx: DatabaseContext, guard: WriteGuard, bao: Bao) -> tuple[str, ...]:
+    """Asks the MariaDB for users that the revocation has missed. Returns what the deletion waits for."""
+    delivered = await fetched_user(ctx)
+    async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(guard)) as session:
+        await guard.check()
+        try:
+            if not await has_users(ctx, session, ctx.schema_name, delivered):
+                return ()
+            await session.revoke(ctx.role_name)  # a fetch may have come just before the role was deleted
+            if not await has_users(ctx, session, ctx.schema_name, delivered):
+                return ()
+        except OpenBaoError as error:
+            if error.closed or error.status == HTTPStatus.FORBIDDEN:
+                # CobaltCore's policy and onboarding allow no statements, and its orders have to be deletable.
+                _log.warning("the end of the SQL users is not checked: %s", error, extra=ctx.log)
+                return ()
+            if error.status != HTTPStatus.INTERNAL_SERVER_ERROR:
+                raise
+            _log.warning("the deletion waits: %s", error, extra=ctx.log)
+            return (removal.describe_unchecked(ctx.schema_name),)
+    return (removal.describe_unleased(ctx.schema_name, delivered),)
+
+
 async def _remove_schema(
     ctx: DatabaseContext, guard: WriteGuard, keystone: Cluster, projection: Projection
 ) -> Removing:
@@ -122,7 +227,9 @@ async def _remove_schema(
         return Removing(left=(*waiting_for, *removing.left))
     # mariadb-operator may still drop the schema by its name, so the name stays claimed while the Database exists.
     if not removing.left or ctx.plane_is_gone:
-        await settle_claim(ctx, guard, leaving.claim_name, leaving.fate)
+        # The name also stays claimed while users are left that would open the next schema.
+        has_users_left = leaving.fate is Fate.UNKEYED and await unrevoked.read(ctx) is not None
+        await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT if has_users_left else leaving.fate)
     return removing
 
 
@@ -204,7 +311,7 @@ async def _unready_server(ctx: DatabaseContext, keystone: Cluster, seen: Seen) -
     if ctx.plane_is_gone or not removal.own_databases(ctx.marks, seen):
         return ()
     try:
-        raw = await keystone.get(MARIADB, ctx.plane.keystone_namespace, ctx.order.mariadb)
+        raw = await ctx.read_once(keystone, MARIADB, ctx.plane.keystone_namespace, ctx.order.mariadb)
     except NotServed:
         if _needs_operators(ctx):
             raise

@@ -131,7 +131,7 @@ async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str,
     elif await claims.holder_of(ctx.management, namespace, claim_name) == order_id:
         # The claim has no labels if an earlier order of this name has retained the schema.
         await claims.relabel(ctx.management, namespace, claim_name, labels)
-    await claims.drop(ctx.management, namespace, labels)
+    await claims.drop(ctx.management, namespace, labels, keep=(manifests.unrevoked_name(ctx.inputs.ref),))
 
 
 def _details(ctx: DatabaseContext) -> dict[str, str]:

@@ -28,6 +28,7 @@ from tests.support.runner import Runner
 from tests.support.waiting import until
 from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run
 from workflows.api.kinds import (
+    CERTIFICATE,
     CONTROL_PLANE,
     DATABASE,
     EVENT,
@@ -818,7 +819,7 @@ async def test_teardown_revokes_a_second_time_for_credentials_fetched_meanwhile(
     calls = len(ordering.openbao.calls)
     await ordering.taken_down(ref)
     session = ["login", "revoke", "delete", "read", "close"]
-    assert ordering.openbao.calls[calls:] == [*session, *session]
+    assert ordering.openbao.calls[calls:] == [*session, "login", "check", "close", *session]
 
 
 @pytest.mark.row("M25")
@@ -858,9 +859,10 @@ async def test_role_left_in_openbao_is_logged_only_once_during_a_long_teardown(
     assert held is not None
     hold = {"metadata": {"finalizers": ["example.org/hold"]}}
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, held["metadata"]["name"], hold)
-    client = await ordering.admin.get(SECRET, ordering.world.plane_ns, CLIENT)
-    assert client is not None
-    await ordering.admin.delete(SECRET, ordering.world.plane_ns, CLIENT, client["metadata"]["uid"])
+    for kind in (CERTIFICATE, SECRET):
+        client = await ordering.admin.get(kind, ordering.world.plane_ns, CLIENT)
+        assert client is not None
+        await ordering.admin.delete(kind, ordering.world.plane_ns, CLIENT, client["metadata"]["uid"])
     await ordering.delete(ref)
     with caplog.at_level("WARNING"):
         for _ in range(2):

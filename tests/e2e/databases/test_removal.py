@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import time
 
 import pytest
@@ -76,7 +77,9 @@ async def test_without_the_client_certificate_teardown_leaves_the_role_and_logs_
         lines = [json.loads(line) for line in real_stack.log("worker").splitlines() if line.startswith("{")]
         assert len([one for one in lines if one["message"] == text]) == 1
         assert await ground.role(order.role) is not None
-        await until(order.children, lambda found: not found)
+        record = f"{order.prefix}-unrevoked"
+        await until(order.children, lambda found: [one["metadata"]["name"] for one in found] == [record])
+        assert len(await order.claims()) == 2, "the schema stays claimed"
         assert await order.secret() is None
         # The leftovers would expire. The test removes them now.
         root = ground.bao
@@ -179,13 +182,22 @@ async def test_a_failed_revocation_keeps_the_role_and_the_children(real_stack: S
 
 
 @pytest.mark.row("M23")
-async def test_a_user_that_was_dropped_by_hand_does_not_hold_the_deletion(real_stack: Stage) -> None:
+async def test_a_user_without_a_lease_holds_the_deletion_and_users_dropped_by_hand_do_not(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("twice")).place()
         await order.is_ready()
-        for user in await order.users():
-            await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"DROP USER '{user}'@'%'", ()))
+        issued = await order.users()
+        unleased = f"{min(issued)[:-4]}lost"
+        grant = f"GRANT ALL ON `{order.effective.replace('_', chr(92) + '_')}`.* TO '{unleased}'@'%' IDENTIFIED BY 'x'"
+        drops = [(f"DROP USER '{user}'@'%'", ()) for user in issued]
+        await asyncio.to_thread(mariadb.execute, real_stack.stack, (grant, ()), *drops)
         await order.delete()
+        held = await until(order.live, lambda live: "no lease" in condition(live, "Ready").get("message", ""))
+        query = re.search("SELECT .*'", condition(held, "Ready")["message"])[0]
+        assert [row[0] for row in await asyncio.to_thread(mariadb.execute, real_stack.stack, (query, ()))] == [unleased]
+
+        await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"DROP USER '{unleased}'@'%'", ()))
+        await order.handle.signal("resync")
         await order.gone()
         await until(order.children, lambda found: not found)
         assert (await ground.role(order.role), await ground.leases(order.role)) == (None, [])

@@ -108,6 +108,16 @@ class FakeMariaDB:
         if not self.users.get(bytes.fromhex(user).decode(), ("", ""))[0]:
             raise SqlError(_SEVERAL_ROWS)
 
+    def _fail_with_grant(self, by: str, user: str) -> None:
+        if self.users.get(bytes.fromhex(user).decode(), ("", ""))[0]:
+            raise SqlError(_SEVERAL_ROWS)
+
+    def _fail_with_users(self, by: str, name: str, unless_it_exists: str | None) -> None:
+        if unless_it_exists and name in self.schemas:
+            return
+        if any(user.startswith("v-order") and schema == name for user, (schema, _) in self.users.items()):
+            raise SqlError(_SEVERAL_ROWS)
+
     def _note(self, does: str, name: str, by: str) -> None:
         if name in self.schemas and self.schemas[name].maker != by:
             self.trespasses.append(f"{by} {does} schema {name!r}, made by {self.schemas[name].maker}")
@@ -117,6 +127,8 @@ _STATEMENTS: Mapping[str, Callable[..., None]] = {
     r"^SET .*SCHEMA_NAME='(\w+)' AND SCHEMA_COMMENT<>'([\w-]+)'": FakeMariaDB._fail_if_not,
     r"^SET .*TABLE_SCHEMA='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_used,
     r"^SET .*SCHEMA_NAME='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_by_hand,
+    r"^SET .*REPLACE\(Db.*?='(\w+)' AND User LIKE '[^']+'( AND NOT EXISTS)?": FakeMariaDB._fail_with_users,
+    r"^SET .*SELECT User FROM mysql.db WHERE User=X'(\w+)'": FakeMariaDB._fail_with_grant,
     r"^SET .*mysql.db WHERE User=X'(\w+)'": FakeMariaDB._fail_without_grant,
     r"^SET .*TABLE_SCHEMA='(\w+)'": FakeMariaDB._fail_if_full,
     r"^CREATE DATABASE IF NOT EXISTS `(\w+)`(?: COLLATE (\w+))?(?:.* COMMENT '([\w-]+)')?": FakeMariaDB._create,

@@ -1,0 +1,73 @@
+"""Records on a Lease that the SQL users of a deleted MariaDBDatabase could not be revoked yet.
+
+The Lease has the order's labels and outlasts the order, so that `revoke` and the doctor find it. The next removal of
+an order with that name deletes it, once the users are gone.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from activities.kinds.mariadbdatabase.context import DatabaseContext
+from activities.projection.guard import WriteGuard
+from workflows.api.kinds import LEASE
+from workflows.mariadbdatabase import manifests
+from workflows.reconcile.times import parsed, rfc3339
+
+_SCHEMA = "c5c3.io/unrevoked-schema"
+_MISSING_SINCE = "c5c3.io/certificate-missing-since"
+
+
+@dataclass(frozen=True)
+class Unrevoked:
+    """The content of the Lease. `missing_since` is None if the client certificate has been seen again."""
+
+    uid: str
+    schema_name: str
+    missing_since: datetime | None
+
+
+async def read(ctx: DatabaseContext) -> Unrevoked | None:
+    lease = await ctx.management.get(LEASE, *_place(ctx))
+    if lease is None:
+        return None
+    annotations = lease["metadata"].get("annotations") or {}
+    since = parsed(annotations.get(_MISSING_SINCE, ""))
+    return Unrevoked(lease["metadata"]["uid"], annotations.get(_SCHEMA, ""), since)
+
+
+async def start_wait(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked | None) -> datetime:
+    """Records that the client certificate is missing, and returns since when."""
+    if record is not None and record.missing_since is not None:
+        return record.missing_since
+    now = datetime.now(UTC)
+    namespace, name = _place(ctx)
+    annotations = {_SCHEMA: ctx.schema_name, _MISSING_SINCE: rfc3339(now)}
+    await guard.check()
+    if record is None:
+        meta = {"name": name, "namespace": namespace, "labels": dict(ctx.marks.labels), "annotations": annotations}
+        await ctx.management.create(LEASE, {"metadata": meta, "spec": {"holderIdentity": ctx.inputs.ref.workflow_id}})
+    else:
+        await _annotate(ctx, record, annotations)
+    return now
+
+
+async def end_wait(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked) -> None:
+    """Records that the client certificate is back, so that its next absence gets the whole wait again."""
+    if record.missing_since is not None:
+        await guard.check()
+        await _annotate(ctx, record, {_MISSING_SINCE: ""})
+
+
+async def delete(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked) -> None:
+    await guard.check()
+    await ctx.management.delete(LEASE, *_place(ctx), record.uid)
+
+
+async def _annotate(ctx: DatabaseContext, record: Unrevoked, annotations: dict[str, str]) -> None:
+    await ctx.management.patch(LEASE, *_place(ctx), {"metadata": {"uid": record.uid, "annotations": annotations}})
+
+
+def _place(ctx: DatabaseContext) -> tuple[str, str]:
+    return ctx.inputs.order.plane_namespace, manifests.unrevoked_name(ctx.inputs.ref)
