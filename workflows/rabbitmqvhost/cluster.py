@@ -179,6 +179,12 @@ class Bus:
         return f"{self} is not available yet."
 
     @property
+    def lacks_replica(self) -> bool:
+        """True if the cluster operator reports that a replica is not ready."""
+        ready = find(self.cluster.status.conditions, "AllReplicasReady")
+        return ready is not None and ready.status != "True"
+
+    @property
     def all_ready_since(self) -> datetime | None:
         """Returns since when all replicas are ready, or None. Only then is a list of connections complete."""
         ready = find(self.cluster.status.conditions, "AllReplicasReady")

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from workflows.api.kinds import BROKER_VHOST, RABBITMQ_VHOST
+from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, RabbitMQVhostSpec, users_in
 from workflows.children.controller import Keeps
 from workflows.children.manifests import generation
@@ -67,7 +67,7 @@ DELIVER = Step(
 REMOVE_USERS = Stage("remove all users from the broker")
 REMOVE_VHOST = Stage("give the Vhost the order's policy, and delete it")
 ROTATION = Rotation("request_vhost_user", upcoming=_upcoming)
-CUT_OFF_USERS = Cutoff("delete its broker users", BROKER_VHOST)
+CUT_OFF_USERS = Cutoff("delete its broker users", BROKER_VHOST, traces=(BROKER_USER, SECRET))
 
 KIND = OrderKind(
     resource=RABBITMQ_VHOST,

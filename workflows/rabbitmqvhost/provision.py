@@ -64,6 +64,7 @@ def _decide_users(users: Users, vhost: Obstacle | None) -> Decision:
         removing = removal.decide_users(terms.topology, kept, terms.answers, users.seen)
     if not removing.left:
         users = users.with_revocation_confirmed()
+        removing = replace(removing, left=users.unclosed)
     broken = repair.broken_older_users(users, kept) if live is None else []  # the live user is repaired first
 
     writes = _next_writes(users, [vhost, successor, live], broken, removing)

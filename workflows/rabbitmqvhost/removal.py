@@ -15,6 +15,7 @@ from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SE
 from workflows.children.removal import Removing, decide_removal
 from workflows.children.state import ChildState
 from workflows.rabbitmqvhost.bus import Answers
+from workflows.rabbitmqvhost.cluster import Bus
 from workflows.rabbitmqvhost.topology import (
     PASSWORD,
     PERMISSION,
@@ -70,6 +71,33 @@ def decide_users(topology: Topology, kept: Collection[int], answers: Answers, se
     return Removing(
         writes=(*writes, *removing.writes), left=(*left, *removing.left), linger=bool(left) or removing.linger
     )
+
+
+def describe_unclosed(topology: Topology, bus: Bus, lingering: Collection[int]) -> tuple[str, ...]:
+    """Returns what has to happen before deleted users count as disconnected. Each text continues "Waiting for ...".
+
+    RabbitMQ closes a deleted user's connections once, and skips the nodes that it cannot reach. Its list of connections
+    omits those nodes too.
+    """
+    if bus.lacks_replica:
+        return (f"all replicas of {bus} to be ready, because an unreachable node keeps a deleted user's connections",)
+    names = [topology.user_name(number) for number in sorted(lingering)]
+    return tuple(
+        f"the connections of the deleted user {name!r} to be closed (the broker's administrator closes them with"
+        f" `rabbitmqctl close_all_user_connections {name} revoked`)"
+        for name in names
+    )
+
+
+def decide_lost_vhost(topology: Topology, answers: Answers, seen: Seen) -> Removing | None:
+    """Creates the Vhost again if it is lost, while a user of the order still shows that the vhost is the order's.
+
+    Call it before the users are removed. Afterwards, the vhost looks like one that an earlier order has retained.
+    """
+    if not answers.permitted or seen.of(topology.vhost()) is not None or BROKER_VHOST in seen.unserved:
+        return None
+    left = f"vhost {topology.vhost_name!r} to get its Vhost again"
+    return Removing(writes=(write(Act.CREATE, topology.new_vhost({})),), left=(left,), linger=True)
 
 
 def _create_for_stray(topology: Topology, number: int, seen: Seen) -> list[Write]:

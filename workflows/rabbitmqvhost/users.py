@@ -18,6 +18,7 @@ from workflows.children.state import Phase
 from workflows.delivery.overlap import Overlap, Terms
 from workflows.rabbitmqvhost.bus import Answers
 from workflows.rabbitmqvhost.cluster import Bus
+from workflows.rabbitmqvhost.removal import describe_unclosed
 from workflows.rabbitmqvhost.topology import MADE_FOR, PASSWORD, PERMISSION, STRAY, USER, Topology, state_of
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.observed import reference_to
@@ -158,9 +159,22 @@ class Users(Overlap):
         answers = self.terms.answers
         if answers.error or self.terms.bus.unavailable:
             return self
-        if any(number <= self.revoked for number in answers.permitted):
+        if any(number <= self.revoked for number in answers.permitted) or self.unclosed:
             return self
         return super().with_revocation_confirmed()
+
+    @property
+    def awaits_confirmation(self) -> bool:
+        """True if a `rotate --now` has been requested, and the status does not confirm it yet."""
+        return self.revoked > (self.status.revoked_generation or 0)
+
+    @property
+    def unclosed(self) -> tuple[str, ...]:
+        """Returns why a user that `rotate --now` has ended may still be connected."""
+        if not self.awaits_confirmation:
+            return ()
+        revoked_users = {number for number in self.terms.answers.lingering if number <= self.revoked}
+        return describe_unclosed(self.terms.topology, self.terms.bus, revoked_users)
 
     @cached_property
     def old_users(self) -> dict[int, OldUser]:
@@ -191,7 +205,8 @@ class Users(Overlap):
     def _decide_old_user(self, number: int) -> OldUser:
         permission = self.permissions.get(number)
         if permission is None or permission.deleting:
-            return OldUser(keep=False)  # losing the Permission has closed its connections already
+            # Its clients cannot connect again. Their open connections last until the user is deleted.
+            return OldUser(keep=False)
         # Declaring a higher generation is how a person cuts off connected users, once that generation is live.
         is_cut_off_by_spec = number < self.declared <= self.live and not self.in_grace
         if is_cut_off_by_spec or number <= self.revoked:

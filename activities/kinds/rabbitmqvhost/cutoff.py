@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from activities.kinds.rabbitmqvhost import children
-from activities.kinds.rabbitmqvhost.removal import remove_users
+from activities.kinds.rabbitmqvhost.removal import end_users
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST
@@ -28,4 +28,4 @@ async def cut_off_users(ctx: StepContext, lockout: Lockout) -> Progress:
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
         await projection.drive(record_request)
-    return of_removal(f"users of vhost {topology.vhost_name}", await remove_users(ctx))
+    return of_removal(f"users of vhost {topology.vhost_name}", await end_users(ctx, drops_vhost=False))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from activities.kinds.rabbitmqvhost import broker, children
@@ -15,7 +17,7 @@ from workflows.api.orders.rabbitmqvhost import RabbitMQVhostSpec
 from workflows.children.removal import Removing, decide_removal
 from workflows.rabbitmqvhost import kind, reasons, removal
 from workflows.rabbitmqvhost.bus import Answers
-from workflows.rabbitmqvhost.topology import KINDS, PERMISSIONS, USERS, Topology
+from workflows.rabbitmqvhost.topology import KINDS, PERMISSIONS, TAG, USERS, Topology
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.verdict import not_ready
 
@@ -24,50 +26,98 @@ _log = logging.getLogger(__name__)
 _Decide = Callable[[Topology, Answers | None, Seen], Removing]
 """The answers are None if the plane or the RabbitmqCluster is gone."""
 
+_TRACELESS_WAIT = timedelta(minutes=5)
+"""How long an order without a child, a Secret or a vhost in its status waits for a broker that does not answer."""
+
 
 @implements(kind.REMOVE_USERS)
 async def remove_users(ctx: StepContext) -> Removing:
+    return await end_users(ctx, drops_vhost=_drops_vhost(ctx))
+
+
+async def end_users(ctx: StepContext, *, drops_vhost: bool) -> Removing:
+    """Removes all users of the order, and waits until the broker shows that none is connected."""
+
     def decide(topology: Topology, answers: Answers | None, seen: Seen) -> Removing:
         if answers is None:
             return decide_removal((PERMISSIONS, USERS), ctx.marks, ctx.inputs.plane, seen)
+        if drops_vhost and (recreating := removal.decide_lost_vhost(topology, answers, seen)):
+            return recreating
         return removal.decide_users(topology, (), answers, seen)
 
-    return await _remove(ctx, decide)
+    return await _remove(ctx, decide, until_disconnected=True)
 
 
 @implements(kind.REMOVE_VHOST)
 async def remove_vhost(ctx: StepContext) -> Removing:
-    order = ctx.inputs.order
-    drop = RabbitMQVhostSpec.model_validate(order.spec).deletion_policy == "Delete"
-    return await _remove(ctx, partial(removal.decide_vhost, drop=drop, served=bool(order.status.get("vhost"))))
+    drop = _drops_vhost(ctx)
+    served = bool(ctx.inputs.order.status.get("vhost"))
+    stays = ""
+
+    def decide(topology: Topology, answers: Answers | None, seen: Seen) -> Removing:
+        nonlocal stays
+        removing = removal.decide_vhost(topology, answers, seen, drop=drop, served=served)
+        is_in_broker = answers is not None and answers.tags is not None
+        stays = topology.vhost_name if is_in_broker and not removing.left else ""
+        return removing
+
+    removing = await _remove(ctx, decide)
+    if drop and stays and not removing.held and ctx.guard is not None:
+        text = (
+            "vhost %r stays in the broker with its messages, because nothing shows that this order has used it. If it"
+            " is not needed: rabbitmqctl delete_vhost %s"
+        )
+        _log.warning(text, stays, stays, extra=ctx.log)
+    return removing
 
 
-async def _remove(ctx: StepContext, decide: _Decide) -> Removing:
+def _drops_vhost(ctx: StepContext) -> bool:
+    return RabbitMQVhostSpec.model_validate(ctx.inputs.order.spec).deletion_policy == "Delete"
+
+
+async def _remove(ctx: StepContext, decide: _Decide, *, until_disconnected: bool = False) -> Removing:
     """Runs one stage of the removal with the broker's answers, and waits while the broker does not answer.
 
-    If the plane or the RabbitmqCluster is gone, waiting would never end, so the children are deleted without answers.
+    The broker is asked even if the order has no child and no status, because both can be lost. If the plane or the
+    RabbitmqCluster is gone, waiting would never end, so the children are deleted without answers.
     """
     async with await children.projection_of(ctx) as projection:
         topology = await children.read(ctx, projection)
-        if _never_reached_broker(ctx, projection.seen):
+        if projection.seen.unserved.issuperset(KINDS):
+            if ctx.inputs.order.status.get("vhost"):
+                _log_unchecked(ctx, topology, "The topology operator is not installed.")
             return Removing()
+        has_trace = bool(projection.seen.children or ctx.inputs.order.status.get("vhost"))
+
+        def unanswered(cause: str, *, can_pass: bool = True) -> Removing:
+            if has_trace or (can_pass and not _has_waited(ctx)):
+                return _waiting(cause)
+            _log_unchecked(ctx, topology, cause)
+            return Removing()
+
         try:
             rabbit = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, topology.cluster)
         except NoBroker as error:
             if error.gone or ctx.plane_is_gone:
                 return await _remove_unchecked(ctx, projection, topology, decide)
-            return _waiting(str(error))
+            return unanswered(str(error), can_pass=error.reason != reasons.NOT_SUPPORTED)
         if ctx.plane_is_gone:
             return await _remove_unchecked(ctx, projection, topology, decide)
         if rabbit.bus.unavailable:
-            return _waiting(rabbit.bus.unavailable)
+            return unanswered(rabbit.bus.unavailable)
 
         def decide_if_answered(answers: Answers, seen: Seen) -> Removing:
-            return _waiting(answers.error) if answers.error else decide(topology, answers, seen)
+            if answers.error:
+                return unanswered(answers.error)
+            removing = decide(topology, answers, seen)
+            # Without a vhost there is no connection, and a vhost that no order has made has had no user of an order.
+            had_users = TAG in (answers.tags or ()) or (has_trace and answers.tags is not None)
+            if until_disconnected and had_users and not removing.left:
+                return replace(removing, left=removal.describe_unclosed(topology, rabbit.bus, answers.lingering))
+            return removing
 
-        return await children.converge(
-            ctx, projection, lambda: rabbit.ask(topology, projection.seen), decide_if_answered
-        )
+        ask = partial(rabbit.ask, topology, lingering=until_disconnected)
+        return await children.converge(ctx, projection, lambda: ask(projection.seen), decide_if_answered)
 
 
 async def _remove_unchecked(ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide) -> Removing:
@@ -78,11 +128,14 @@ async def _remove_unchecked(ctx: StepContext, projection: Projection, topology: 
     return await projection.drive(partial(decide, topology, None))
 
 
-def _never_reached_broker(ctx: StepContext, seen: Seen) -> bool:
-    """True if the topology operator is not installed, or the order has neither a child nor a vhost in its status."""
-    if seen.unserved.issuperset(KINDS):
-        return True
-    return not _child_names(seen) and not ctx.inputs.order.status.get("vhost")
+def _has_waited(ctx: StepContext) -> bool:
+    deleted = ctx.inputs.order.deleted
+    return deleted is not None and datetime.now(UTC) >= deleted + _TRACELESS_WAIT
+
+
+def _log_unchecked(ctx: StepContext, topology: Topology, cause: str) -> None:
+    if ctx.guard is not None:
+        _log.warning("vhost %r and its users may be left in the broker. %s", topology.vhost_name, cause, extra=ctx.log)
 
 
 def _child_names(seen: Seen) -> list[str]:

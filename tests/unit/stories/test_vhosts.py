@@ -13,9 +13,11 @@ from tests.support.fakes.rabbitmq import ADMIN
 from tests.support.kinds import KINDS
 from tests.support.runner import Runner
 from tests.support.stories.known import in_memory
+from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
+from tests.unit.stories.test_leaks import rotate_now
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET
 
 story_test = in_memory(Vhosts)
@@ -327,3 +329,88 @@ async def test_a_foreign_vhost_of_the_orders_name_is_neither_taken_over_nor_dele
     await story.delete("one")
     await story.turns(8)
     assert (await story.find("one"), story.broker.vhosts) == (None, {story.vhost(): []})
+
+
+async def vanish(story, *kinds):
+    """Removes these children and the order's status, and leaves the broker as it is."""
+    for kind in kinds:
+        meta = (await story.child(kind))["metadata"]
+        await story.admin.patch(KINDS[kind], story.plane, meta["name"], {"metadata": {"finalizers": None}})
+        await story.admin.delete(KINDS[kind], story.plane, meta["name"], meta["uid"])
+    await story.status_is_lost()
+
+
+@pytest.mark.row("Q19")
+@pytest.mark.parametrize("lost", ["Vhost", "Vhost BrokerUser Permission", "Vhost BrokerUser Permission Secret"])
+@story_test
+async def test_deletion_asks_the_broker_although_children_and_status_are_lost(story, lost):
+    await served(story)
+    await vanish(story, *lost.split())
+    await story.broker_stops()
+    await story.delete("one")
+    await story.turns(3)
+    await story.broker_is_back()
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@pytest.mark.row("Q19")
+def test_vhost_without_a_user_of_the_order_is_kept_and_named_in_the_log(caplog):
+    @story_test
+    async def play(story):
+        await served(story)
+        await vanish(story, "Vhost", "BrokerUser", "Permission")
+        story.broker.delete_user(f"{story.vhost()}-v1")
+        await story.delete("one")
+        await story.rests()
+        assert (await story.find("one"), list(story.broker.vhosts)) == (None, [story.vhost()])
+        assert any(f"vhost {story.vhost()!r} stays in the broker" in line for line in caplog.messages)
+
+    play()
+
+
+@story_test
+async def test_order_that_has_left_no_trace_waits_only_five_minutes_for_the_broker(story):
+    await story.broker_stops()
+    await story.is_placed("one")
+    await story.turns(2)
+    await story.delete("one")
+    await story.turns(2, 160)
+    assert await story.find("one") is not None
+    await story.turns(1)
+    assert await story.find("one") is None
+
+
+@pytest.mark.parametrize("act", ["rotate --now", "revoke", "delete"])
+@story_test
+async def test_end_of_a_user_is_not_confirmed_while_a_node_may_keep_its_connection(story, act):
+    await served(story)
+    user = f"{story.vhost()}-v1"
+    story.broker.connected.add(user)
+    story.broker.cut_off.add(user)
+    await story.report(True, whole=False)
+    lockout = LockedOut(story)
+    if act == "rotate --now":
+        await rotate_now(story, story.one)
+    elif act == "revoke":
+        await lockout.take(1)
+    else:
+        await story.delete("one")
+
+    async def obstacle():
+        """Empty once the end is confirmed."""
+        if act == "revoke":
+            return "".join(access.message for access in await lockout.passes(8) if not access.done)
+        await story.turns(10)
+        if act == "delete":
+            return "".join((await story.world.torn_down(story.one)).left) if await story.find("one") else ""
+        message = (await story.world.conditions(story.one))["VhostReady"]["message"]
+        return "" if (await story.status()).get("revokedGeneration") else message
+
+    assert "all replicas" in await obstacle()
+    assert user not in story.broker.users
+    story.broker.cut_off.clear()
+    await story.report(True)
+    assert f"close_all_user_connections {user}" in await obstacle()
+    await story.clients_disconnect()
+    assert await obstacle() == ""
