@@ -1,15 +1,17 @@
-"""Prepares an OpenBao for the product, and prints each object that it writes or keeps. Every step can be repeated.
-Existing roles, policies and configuration are kept, except for the product's own policies.
+"""Prepare an OpenBao for the product, and print each object that is written or
+kept. Every step can be repeated. Existing roles, policies and configuration
+are kept, except for the product's own policies.
 
-  setup-secret-engines                mounts: kv-v2, pki, database/mariadb, barbican
-  setup-auth                          kubernetes and approle mounts, roles
-  setup-policies                      policies (after setup-auth)
-  all                                 the three, in this order
-  setup-operator                      binds the product's role to another ServiceAccount, and nothing else
-  setup-database-tenant NAMESPACE CP  the database connection of a ControlPlane
-  setup-eso-tenant NAMESPACE          the External Secrets store of a namespace
+  setup-secret-engines   mounts: kv-v2, pki, database/mariadb, barbican
+  setup-auth             kubernetes and approle mounts, roles
+  setup-policies         policies (after setup-auth)
+  all                    the three, in this order
+  setup-operator         binds the product's role to another ServiceAccount
+  setup-database-tenant  the database connection of a ControlPlane
+  setup-eso-tenant       the External Secrets store of a namespace
 
-All input comes from the command line, secrets by file ("-" is standard input). The environment is ignored.
+All input comes from the command line, secrets by file ("-" is standard
+input). The environment is ignored.
 """
 
 from __future__ import annotations
