@@ -363,6 +363,8 @@ class FakeKorc:
 
     async def _create(self, live: Object, login: Mapping[str, str]) -> str:
         kind, declared = live["kind"], _declared(live)
+        named = [await self._dependency("Role", name) for name in declared.pop("roleRefs", ())]
+        rules = [await self._access_rule(rule) for rule in declared.pop("accessRules", ())]
         fields, secret = await self._resolved(declared), await self._secret(declared)
         if kind == "Endpoint":
             fields.setdefault("enabled", True)
@@ -372,8 +374,16 @@ class FakeKorc:
                 if token.user != fields["userID"] or token.restricted:
                     raise Refused(403, "You are not authorized to perform identity:create_application_credential.")
                 roles = [{"id": self.keystone.id_of("Role", name)} for name in sorted(token.roles)]
-                fields |= {"projectID": token.project, "roles": roles}
+                if any({"id": _id(role)} not in roles for role in named):
+                    raise Refused(400, "Cannot create an application credential with unassigned role")
+                fields |= {"projectID": token.project, "roles": [{"id": _id(role)} for role in named] or roles}
+                if rules:
+                    fields["accessRules"] = rules
             return self.keystone.create(kind, fields, _maker(live), secret)
+
+    async def _access_rule(self, rule: Mapping[str, str]) -> Object:
+        service = await self._dependency("Service", rule["serviceRef"])
+        return {"service": _resource(service)["type"], "method": rule["method"], "path": rule["path"]}
 
     async def _bring_up_to_date(self, live: Object, login: Mapping[str, str], id_: str) -> None:
         """Writes the password and the other fields. A failure of the first does not stop the second."""
@@ -446,7 +456,7 @@ class FakeKorc:
         return [
             _finalizer(other["kind"])
             for other in self._cache.values()
-            for key, name in ((other.get("spec") or {}).get("resource") or {}).items()
+            for key, name in _flattened((other.get("spec") or {}).get("resource") or {})
             if (_REFERENCES.get(key), name) == (live["kind"], _name(live))
         ]
 
@@ -559,6 +569,13 @@ def _declared(live: Object) -> dict[str, Any]:
     defaults = {key: value for key, value in _UPDATED.get(live["kind"], {}).items() if value is not None}
     named = {} if live["kind"] in (_ASSIGNMENT, "Endpoint") else {"name": _name(live)}
     return {**defaults, **named, **(live["spec"].get("resource") or {})}
+
+
+def _flattened(resource: Object) -> Iterator[tuple[str, Any]]:
+    """The fields of a resource, and the references in a credential's lists."""
+    yield from resource.items()
+    yield from (("roleRef", name) for name in resource.get("roleRefs", ()))
+    yield from (("serviceRef", rule["serviceRef"]) for rule in resource.get("accessRules", ()))
 
 
 def _managed(live: Object) -> bool:
