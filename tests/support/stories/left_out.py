@@ -81,5 +81,8 @@ DELETED_BEFORE_FINALIZER = LeftOut(
     when=_successor_lacks_finalizer,
 )
 REMADE_BY_KORC = LeftOut("test_user_that_korc_3_has_made_again_ends_with_its_order")
+DROPPED_BY_NAME = LeftOut("test_foreign_schema_stays_although_the_database_of_its_name_is_deleted_by_hand")
+GRANTED_BY_NAME = LeftOut("test_order_does_not_open_a_schema_that_has_replaced_its_own")
+USER_OVERWRITTEN = LeftOut("test_foreign_broker_user_with_the_name_of_an_undeclared_child_stays")
 
 ALL = frozenset(each for each in list(globals().values()) if isinstance(each, LeftOut))

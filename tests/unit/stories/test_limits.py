@@ -10,9 +10,11 @@ import pytest
 
 from tests.support.fakes.rules import V3_PRE
 from tests.support.stories import left_out
+from tests.support.stories.databases import Databases
 from tests.support.stories.groups import Groups
 from tests.support.stories.known import Limit, play_limit
 from tests.support.stories.services import Services
+from tests.support.stories.vhosts import Vhosts
 
 
 @pytest.mark.xfail(strict=True, raises=Limit, reason="A gateway begins to answer 404 in the middle of a deletion")
@@ -85,3 +87,36 @@ def test_role_ends_although_the_successor_of_a_stripped_order_is_deleted_before_
         the order 'one' is deleted
         """
     play_limit(left_out.DELETED_BEFORE_FINALIZER, Groups, lines, fails_with="a role outlives its order")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="The Database object of an order with `Delete` is deleted by hand")
+def test_foreign_schema_stays_although_the_database_of_its_name_is_deleted_by_hand() -> None:
+    lines = """
+        the order 'one' is placed; a minute passes
+        somebody drops the schema and creates another one
+        somebody deletes the Database of 'one'; 10 s pass
+        """
+    play_limit(left_out.DROPPED_BY_NAME, Databases, lines, fails_with="drops schema 'invoices', made by somebody")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="An ordered schema is replaced by hand with another of its name")
+def test_order_does_not_open_a_schema_that_has_replaced_its_own() -> None:
+    lines = """
+        the order 'one' is placed; a minute passes
+        somebody drops the schema and creates another one
+        the order 'one' asks for a new credential; a minute passes
+        """
+    play_limit(left_out.GRANTED_BY_NAME, Databases, lines, fails_with="opens schema 'invoices', made by somebody")
+
+
+@pytest.mark.xfail(
+    strict=True, raises=Limit, reason="A broker user is made by hand with the name that a vhost's User is about to get"
+)
+def test_foreign_broker_user_with_the_name_of_an_undeclared_child_stays() -> None:
+    lines = """
+        the order 'one' is placed; a minute passes
+        the topology operator stops
+        the next generation is declared; a minute passes
+        somebody makes a user with the name of a later generation
+        """
+    play_limit(left_out.USER_OVERWRITTEN, Vhosts, lines, fails_with="a foreign user was changed")

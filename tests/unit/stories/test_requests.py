@@ -37,7 +37,7 @@ EXPECTED = {
     "KeystoneApplicationCredential": Requests(36, 22, 39),
     "KeystoneService": Requests(59, 24, 40),
     "KeystoneCatalogEntry": Requests(38, 7, 19),
-    "MariaDBDatabase": Requests(38, 13, 23),
+    "MariaDBDatabase": Requests(38, 13, 27),
     "RabbitMQVhost": Requests(38, 20, 29),
 }
 
