@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import time
+
 from tests.support.databases import Ordering
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema, order_of
+from tests.support.stories import left_out
 from tests.support.stories.story import Story, event, ready
 from tests.support.world import World
-from workflows.api.kinds import DATABASE, LEASE, MARIADB_DATABASE
+from workflows.api.kinds import DATABASE, LEASE, MARIADB_DATABASE, SECRET
+from workflows.api.openbao import CLIENT
+from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.mariadbdatabase import manifests
 
 SCHEMA = "invoices"
@@ -24,6 +29,10 @@ class Databases(Story):
         self.mariadb, self.engine = self.ordering.mariadb, self.ordering.openbao
         self._retained: Schema | None = None
         self._abandoned: set[str] = set()
+        self._deleted_by_hand: set[str] = set()
+        self._certificate_lost_at: float | None = None
+        self._certificate_due = 0.0
+        self._unrevoked: set[str] = set()
 
     async def begins(self) -> None:
         await super().begins()
@@ -35,9 +44,33 @@ class Databases(Story):
         await self.ordering.order(name, databaseName=SCHEMA, deletionPolicy=policy)
 
     async def others_act(self) -> None:
-        await self.ordering.certificate()
+        if time.monotonic() >= self._certificate_due:
+            await self.ordering.certificate()
+            self._certificate_lost_at = None
+        await self._note_orders_that_may_give_up()
+        if left_out.DROPPED_BY_NAME in self.left_out and await self._operator_drops_foreign_schema():
+            await self.somebody_drops()
         await self.ordering.operator.turn()
         await self.ordering.eso.turn()
+
+    async def _note_orders_that_may_give_up(self) -> None:
+        """A deletion may go on without the revocation once the certificate has been missing for five minutes."""
+        if self._certificate_lost_at is None or time.monotonic() - self._certificate_lost_at < 299:
+            return
+        for name in self.orders:
+            if (live := await self.find(name)) is not None and "deletionTimestamp" in live["metadata"]:
+                self._unrevoked.add(name)
+
+    async def _operator_drops_foreign_schema(self) -> bool:
+        """True if mariadb-operator is about to drop another's schema for a Database that was deleted by hand."""
+        there = self.mariadb.schemas.get(SCHEMA)
+        if there is None or not (self.mariadb.up and self.ordering.operator.healthy):
+            return False
+        return any(
+            live["spec"]["cleanupPolicy"] == "Delete" and there.maker != order_of(live["metadata"]["name"])
+            for live in (await self.admin.list(DATABASE, self.plane))["items"]
+            if live["metadata"]["uid"] in self._deleted_by_hand
+        )
 
     async def keystone_stops(self) -> None:
         """Not an event here, like the next five, because databases do not use Keystone."""
@@ -85,9 +118,11 @@ class Databases(Story):
 
     @event("somebody creates the schema", weight=3)
     async def somebody_creates(self) -> None:
-        """An order whose schema was dropped by hand keeps its access, because MariaDB grants by name."""
-        granted = tuple(order_of(role) for role in self.engine.roles)
-        self.mariadb.schemas.setdefault(SCHEMA, Schema(SOMEBODY, tables=1, others=granted))
+        self.mariadb.schemas.setdefault(SCHEMA, self._foreign_schema(*map(order_of, self.engine.roles)))
+
+    def _foreign_schema(self, *granted: str) -> Schema:
+        """granted  the orders that have had a schema of this name"""
+        return Schema(SOMEBODY, tables=1, others=granted if left_out.GRANTED_BY_NAME in self.left_out else ())
 
     @event("somebody drops the schema")
     async def somebody_drops(self) -> None:
@@ -97,7 +132,7 @@ class Databases(Story):
     @event("somebody drops the schema and creates another one")
     async def somebody_replaces(self) -> None:
         if (was := self.mariadb.schemas.get(SCHEMA)) is not None:
-            self.mariadb.schemas[SCHEMA] = Schema(SOMEBODY, tables=1, others=(was.maker, *was.others))
+            self.mariadb.schemas[SCHEMA] = self._foreign_schema(was.maker, *was.others)
             self._retained = None
 
     @event("MariaDB stops answering")
@@ -120,20 +155,38 @@ class Databases(Story):
 
     @event("somebody deletes the Database of {!r}", *Story.orders)
     async def child_is_deleted(self, name: str) -> None:
-        """Losing the data is expected here, because mariadb-operator drops the schema."""
-        child, there = f"{manifests.prefix(self.ref(name))}database", self.mariadb.schemas.get(SCHEMA)
-        live = await self.admin.get(DATABASE, self.plane, child)
-        at_once = self.mariadb.up and self.ordering.operator.healthy
-        if live is not None and there is not None and there.maker == order_of(child) and at_once:
+        """mariadb-operator drops the schema, unless the order notices the deletion first."""
+        child = f"{manifests.prefix(self.ref(name))}database"
+        if live := await self.admin.get(DATABASE, self.plane, child):
+            self._deleted_by_hand.add(live["metadata"]["uid"])
             await self.admin.delete(DATABASE, self.plane, child, live["metadata"]["uid"])
-            await self.ordering.operator.turn()
+
+    @event("the order {!r} asks for a new credential", *Story.orders)
+    async def is_refreshed(self, name: str) -> None:
+        if await self.find(name) is not None:
+            await self.world.annotate(self.ref(name), REFRESH, str(self.admin.version))
+
+    @event("the client certificate is lost for {} seconds", "30", "3000", weight=2)
+    async def certificate_is_lost(self, seconds: str) -> None:
+        if live := await self.admin.get(SECRET, self.plane, CLIENT):
+            await self.admin.delete(SECRET, self.plane, CLIENT, live["metadata"]["uid"])
+        self._certificate_due = time.monotonic() + int(seconds)
+        if self._certificate_lost_at is None:
+            self._certificate_lost_at = time.monotonic()
+
+    @event("cert-manager issues the client certificate")
+    async def cert_manager_is_back(self) -> None:
+        self._certificate_due = 0.0
 
     async def heals(self) -> None:
         await super().heals()
+        await self.cert_manager_is_back()
         await self.mariadb_answers()
         await self.replica_is_back()
         self.engine.up = True
-        for name in sorted(self._abandoned):  # only an order of the same name can remove what was left
+        for name in sorted(
+            self._abandoned | self._unrevoked
+        ):  # only an order of the same name can remove what was left
             await self.is_placed(name)
 
     async def holds(self) -> None:
@@ -142,18 +195,31 @@ class Databases(Story):
         await self._retained_schema_stays()
         for name in set(self.orders) - self._abandoned:
             users = [user for user, (_, maker) in self.mariadb.users.items() if maker == self._maker(name)]
-            assert not users or await self.find(name), f"the user {users[0]!r} outlives the order {name!r}"
+            if users and await self.find(name) is None:
+                assert name in self._unrevoked, f"the user {users[0]!r} outlives the order {name!r}"
+                await self._unrevoked_users_are_on_record(name)
+
+    async def _unrevoked_users_are_on_record(self, name: str) -> None:
+        """The schema stays claimed, and a Lease with the order's labels lets `revoke` find the users."""
+        held = await self._leases_of(name)
+        records = [lease for lease in held if lease.endswith("-unrevoked")]
+        assert records, f"nothing records the users that {name!r} has left"
+        assert len(held) > len(records), f"the schema is free although users of {name!r} are left"
 
     async def _retained_schema_stays(self) -> None:
         """Once the retaining order was Ready, its schema exists and is claimed for it, until a person drops it."""
         name, there = self.orders[1], self.mariadb.schemas.get(SCHEMA)
         if self._retained is not None:
             assert there is self._retained, "the retained schema was dropped"
-            holders = [each["spec"]["holderIdentity"] for each in (await self.admin.list(LEASE, self.plane))["items"]]
-            assert self.ref(name).workflow_id in holders, "the retained schema has lost its claim"
+            claims = [lease for lease in await self._leases_of(name) if not lease.endswith("-unrevoked")]
+            assert claims, "the retained schema has lost its claim"
         elif there is not None and there.maker == self._maker(name) and there.comment:
             live = await self.find(name)
             self._retained = there if live is not None and ready(live) else None
+
+    async def _leases_of(self, name: str) -> list[str]:
+        leases, holder = (await self.admin.list(LEASE, self.plane))["items"], self.ref(name).workflow_id
+        return [each["metadata"]["name"] for each in leases if each.get("spec", {}).get("holderIdentity") == holder]
 
     def _maker(self, name: str) -> str:
         return order_of(manifests.prefix(self.ref(name)))

@@ -12,6 +12,7 @@ from activities.clients.kube.cluster import Object
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.rabbitmq import ADMIN, FakeBroker, FakeTopologyOperator
 from tests.support.kinds import KINDS
+from tests.support.stories import left_out
 from tests.support.stories.story import Story, event, ready
 from tests.support.tenants import encoded
 from tests.support.world import World
@@ -210,8 +211,10 @@ class Vhosts(Story):
 
     @event("somebody makes a user with the name of a later generation")
     async def foreign_user_is_made(self) -> None:
-        """Only where no child has or had that name, because the operator would overwrite the user."""
-        user = f"{self.vhost()}-v{max([0, *self.users(), *self._numbers()]) + 2}"
+        number = max([0, *self.users()]) + 1
+        if left_out.USER_OVERWRITTEN in self.left_out:
+            number = max([number, *self._numbers()]) + 1  # no child has or had that name
+        user = f"{self.vhost()}-v{number}"
         self.broker.users[user] = "theirs"
         self._foreign.add(user)
 

@@ -6,15 +6,21 @@ from collections.abc import Sequence
 
 import pytest
 
+from activities.clients.errors import UsersStay
 from tests.support import clock
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
+from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
-from workflows.api.kinds import SECRET
+from workflows.api.kinds import CERTIFICATE, LEASE, SECRET
+from workflows.api.openbao import CLIENT
 from workflows.api.orders.mariadbdatabase import REFRESH
+from workflows.api.requests import ROTATE_NOW
+from workflows.mariadbdatabase.delivery import live_credential
+from workflows.mariadbdatabase.manifests import SCHEMA_KEY
 
 KNOWN: dict[str, Sequence[str]] = {
     "a schema that was made while mariadb-operator held the Database": (
@@ -22,6 +28,31 @@ KNOWN: dict[str, Sequence[str]] = {
         "a replica is down",
         "the order 'one' is deleted; a minute passes",
         "somebody creates the schema; a minute passes",
+    ),
+    "a schema that was made after a Database was deleted while MariaDB was down": (
+        "the order 'one' is placed; a minute passes",
+        "MariaDB stops answering",
+        "somebody deletes the Database of 'one'; 10 s pass",
+        "somebody drops the schema and creates another one",
+    ),
+    "an order that is deleted while the client certificate is renewed": (
+        "the order 'one' is placed; a minute passes",
+        "the client certificate is lost for 30 seconds",
+        "the order 'one' is deleted; a minute passes",
+    ),
+    "a renewal of the client certificate after the deletion has long waited for OpenBao": (
+        "the order 'one' is placed; a minute passes",
+        "OpenBao stops answering",
+        "the client certificate is lost for 30 seconds",
+        "the order 'one' is deleted; 10 minutes pass",
+        "the client certificate is lost for 30 seconds; a minute passes",
+    ),
+    "a foreign schema, and the terminating Database of an earlier order": (
+        "the order 'one' is placed, and deleted a minute later; 10 s pass",
+        "MariaDB stops answering; a minute passes",
+        "somebody creates the schema; 10 minutes pass",
+        "somebody removes the finalizer of the deleted order 'one'; a minute passes",
+        "the order 'one' is placed; a minute passes",
     ),
     "a retained schema whose next order was never served": (
         "the order 'two' is placed, and deleted a minute later; a minute passes",
@@ -169,3 +200,166 @@ async def test_immutable_secret_is_reported_and_deleting_it_recovers(story):
     await story.admin.delete(*where, frozen["metadata"]["uid"])
     await story.turns(1)
     assert ready(await story.find("one"))
+
+
+async def place(story, name="one"):
+    await story.is_placed(name)
+    await story.turns(8)
+    assert ready(await story.find(name))
+
+
+async def waits_for(story, name="one"):
+    (left,) = (await story.world.torn_down(story.ref(name))).left
+    return left
+
+
+async def lose_the_lease_of_an_older_user(story):
+    """Returns that user. The delivered one has a lease."""
+    (older,) = story.mariadb.users
+    story.engine.leases.clear()
+    await story.is_refreshed("one")
+    await story.turns(4)
+    assert (await story.ordering.delivered(story.ref("one")))["username"] != older
+    return older
+
+
+@pytest.mark.row("M25")
+@in_memory(Databases)
+async def test_deletion_removes_nothing_while_the_users_cannot_be_dropped(story):
+    await place(story)
+    children = await story.ordering.children()
+    story.engine.refuse["revoke"] = UsersStay("failed to revoke entry", 400, transient=True)
+    await story.delete("one")
+    await story.turns(3, 200)
+    assert "whose users cannot be dropped" in await waits_for(story)
+    assert await story.ordering.children() == children
+    assert await story.ordering.secret(story.ref("one")) is not None
+
+    story.engine.refuse.clear()
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@pytest.mark.row("M26")
+@in_memory(Databases)
+async def test_deletion_goes_on_after_five_minutes_without_the_certificate_and_revoke_finds_the_users(story):
+    await place(story)
+    (user,) = story.mariadb.users
+    await story.certificate_is_lost("3000")
+    await story.delete("one")
+    await story.turns(2, 140)
+    assert await waits_for(story) == (
+        f"cert-manager to issue Secret {story.plane}/{CLIENT}, without which the SQL users cannot be dropped. After"
+        " five minutes the deletion goes on, and the users work until their leases expire"
+    )
+    await story.turns(4, 30)
+    assert await story.find("one") is None
+    assert (list(story.mariadb.users), list(story.mariadb.schemas)) == ([user], [SCHEMA])
+
+    lockout = LockedOut(story)
+    (access,) = await lockout.take()
+    assert (access.done, access.final) == (False, True)
+    assert f"='{SCHEMA}'" in access.message
+    await story.cert_manager_is_back()
+    await story.turns(1)
+    (access,) = await lockout.passes()
+    assert access.done
+    assert not story.mariadb.users
+
+
+@pytest.mark.row("M26")
+def test_deletion_without_a_certificate_logs_the_users_and_keeps_the_claim_of_an_unkeyed_schema(caplog) -> None:
+    async def play() -> None:
+        story = await served("one")
+        (user,) = story.mariadb.users
+        (claim,) = (await story.admin.list(LEASE, story.plane))["items"]
+        name = claim["metadata"]["name"]
+        await story.admin.patch(LEASE, story.plane, name, {"metadata": {"labels": {SCHEMA_KEY: None}}})
+        for kind in (CERTIFICATE, SECRET):
+            live = await story.admin.get(kind, story.plane, CLIENT)
+            await story.admin.delete(kind, story.plane, CLIENT, live["metadata"]["uid"])
+        await story.delete("one")
+        await story.ordering.taken_down(story.ref("one"))
+        assert await story.admin.get(LEASE, story.plane, name) is not None
+        assert any(user in line and repr(SCHEMA) in line for line in caplog.messages)
+
+    clock.run(play())
+
+
+@in_memory(Databases)
+async def test_user_without_a_lease_holds_the_deletion_until_it_is_dropped(story):
+    await place(story)
+    older = await lose_the_lease_of_an_older_user(story)
+    await story.delete("one")
+    await story.turns(3, 200)
+    assert "for which OpenBao has no lease" in await waits_for(story)
+    del story.mariadb.users[older]
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@in_memory(Databases)
+async def test_lockout_does_not_report_a_user_without_a_lease_as_ended(story):
+    await place(story)
+    older = await lose_the_lease_of_an_older_user(story)
+    lockout = LockedOut(story)
+    (access,) = await lockout.take()
+    assert (access.done, access.final, list(story.mariadb.users)) == (False, True, [older])
+    del story.mariadb.users[older]
+    (access,) = await lockout.passes()
+    assert access.done
+
+
+@in_memory(Databases)
+async def test_revocation_after_a_leak_is_not_confirmed_while_a_user_without_a_lease_is_left(story):
+    await place(story)
+    older = await lose_the_lease_of_an_older_user(story)
+    live = await story.find("one")
+    leaked = live_credential(live["spec"], live["status"]).name(live["metadata"]["uid"])
+    await story.world.annotate(story.ref("one"), ROTATE_NOW, leaked)
+    await story.turns(4)
+    assert "credentialsRevokedUpTo" not in await story.ordering.status(story.ref("one"))
+    del story.mariadb.users[older]
+    await story.rests()
+    assert "credentialsRevokedUpTo" in await story.ordering.status(story.ref("one"))
+    assert ready(await story.find("one"))
+
+
+@in_memory(Databases)
+async def test_schema_is_not_created_while_users_of_an_earlier_one_are_left(story):
+    story.mariadb.users["v-order-earlier"] = (SCHEMA, "another tenant")
+    await story.is_placed("one")
+    await story.turns(6)
+    refusal = (await story.world.conditions(story.ref("one")))["DatabaseReady"]
+    assert (refusal["reason"], "SQL users of an earlier schema" in refusal["message"]) == ("DatabaseCollision", True)
+    await story.delete("one")
+    await story.turns(3)
+    assert (await story.find("one"), story.mariadb.schemas) == (None, {})
+
+    del story.mariadb.users["v-order-earlier"]
+    await place(story)
+
+
+@in_memory(Databases)
+async def test_schema_stays_if_its_database_is_deleted_by_hand_while_mariadb_is_down(story):
+    await place(story)
+    schema = story.mariadb.schemas[SCHEMA]
+    await story.mariadb_stops()
+    await story.child_is_deleted("one")
+    await story.turns(1)
+    await story.mariadb_answers()
+    await story.rests()
+    assert story.mariadb.schemas[SCHEMA] is schema
+    assert ready(await story.find("one"))
+
+
+@in_memory(Databases)
+async def test_many_values_of_the_refresh_annotation_make_one_user_now_and_one_after_ten_minutes(story):
+    await place(story)
+    for _ in range(10):
+        await story.is_refreshed("one")
+        await story.turns(1, 1.5)
+    assert len(story.mariadb.users) == 2
+    assert "is served again at" in (await story.world.conditions(story.ref("one")))["DatabaseReady"]["message"]
+    await story.rests()
+    assert len(story.mariadb.users) == 3
