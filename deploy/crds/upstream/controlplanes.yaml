@@ -494,8 +494,8 @@ spec:
                     status: Unknown
                     reason: NotReported
                     message: >-
-                      Nothing has reported on this plane yet. If that lasts, add its namespace to the chart's
-                      planes.serve, or start its operator.
+                      Nothing has reported on this plane yet. If that lasts, serve its namespace (`run --serve`, the
+                      chart's planes.serve, or C5C3_SERVE_PLANES), or start its operator.
                     lastTransitionTime: "1970-01-01T00:00:00Z"
               properties:
                 conditions:

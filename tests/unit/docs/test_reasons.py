@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import ast
 import importlib
-import re
 from collections.abc import Iterator
 from functools import cache
 from itertools import product
@@ -17,7 +16,8 @@ from types import ModuleType
 
 from tests import ROOT
 from tests.support.pages import rows
-from worker.cli.explain.remedies import PLACEHOLDERS, remedy
+from worker.cli.explain.remedies import PLACEHOLDERS, Remedy, chapters, remedy
+from workflows.api.controlplane import NOT_REPORTED
 from workflows.delivery import backup
 from workflows.keystone import findings, korc, membership
 from workflows.keystone.child import PROBING
@@ -159,40 +159,43 @@ def _gates() -> dict[str, set[str]]:
     return found
 
 
-def documented() -> dict[tuple[str, str, str], list[str]]:
-    """The rows of docs/reasons.md. A heading that names no kind, or no condition of an order, covers all."""
-    found: dict[tuple[str, str, str], list[str]] = {}
-    for chapter in (ROOT / "docs" / "reasons.md").read_text().split("\n## ")[1:]:
-        title = re.findall(r"\w+", chapter.partition("\n")[0])
-        kinds = [kind for kind in REGISTRY if kind.name in title] or list(REGISTRY)
-        for section in chapter.split("\n### ")[1:]:
-            named = set(re.findall(r"`(\w+)`", section.partition("\n")[0]))
+def documented() -> dict[tuple[str, str, str], Remedy]:
+    """The entries of remedies.yaml. An entry that names no kind, or no condition of an order, covers all."""
+    found: dict[tuple[str, str, str], Remedy] = {}
+    for chapter in chapters():
+        kinds = [kind for kind in REGISTRY if kind.name in chapter.kinds or not chapter.kinds]
+        for table in chapter.tables:
+            named = set(table.conditions)
             covered = [
                 (kind.name, each)
                 for kind in kinds
                 for each in {conditions.READY, *kind.condition_types}
                 if each in named or (not named and kind.removal and each in kind.condition_types)
             ]
-            assert named <= {each for _, each in covered}, f"{title} lacks one of {named}"
-            for (name, condition), row in product(covered, list(rows(section))[2:]):
-                key = (name, condition, row[0].strip("`"))
-                assert key not in found, f"{key} has two rows"
-                found[key] = row
+            assert named <= {each for _, each in covered}, f"{chapter.kinds} lack one of {named}"
+            for (name, condition), (reason, entry) in product(covered, table.reasons.items()):
+                key = (name, condition, reason)
+                assert key not in found, f"{key} has two entries"
+                found[key] = entry
     return found
 
 
 def test_every_reason_that_the_code_can_write_is_documented_and_no_other() -> None:
-    said, told = written(), set(documented())
-    assert sorted(said - told) == [], "in the code, and not in docs/reasons.md"
-    assert sorted(told - said) == [], "in docs/reasons.md, and not in the code"
+    said = written() | {("ControlPlane", conditions.READY, NOT_REPORTED)}  # the default of its CRD
+    told = set(documented())
+    assert sorted(said - told) == [], "in the code, and not in remedies.yaml"
+    assert sorted(told - said) == [], "in remedies.yaml, and not in the code"
 
 
-def test_explain_finds_the_row_of_each_kind_and_condition() -> None:
-    for key, (_, meaning, _, advice) in documented().items():
-        found = remedy(*key)
-        assert found is not None, key
-        assert found.meaning == meaning, key
-        assert advice.startswith(found.help.format_map(PLACEHOLDERS)), key  # a link may follow
+def test_explain_and_the_pages_one_row_of_a_reason_have_the_entry_of_each_kind_and_condition() -> None:
+    table = [row for row in rows((ROOT / "docs" / "reasons.md").read_text()) if row[0].startswith("`")]
+    texts = {reason.strip("`"): text for reason, text in table}
+    assert list(texts) == sorted(texts, key=str.lower)
+    assert len(texts) == len(table)
+    for key, entry in documented().items():
+        assert remedy(*key) == entry, key
+        assert entry.meaning in texts[key[2]], key
+        assert entry.help.format_map(PLACEHOLDERS) in texts[key[2]], key
 
 
 def test_every_reason_constant_of_a_kind_is_used() -> None:
@@ -213,9 +216,9 @@ def test_every_reason_has_a_meaning_and_every_failure_has_an_owner_and_advice() 
             "AccountNotDeclared", "DatabaseProvisioned", "Delivered", "UserProvisioned", "RoleAssigned",
             "CredentialMinted", "AdminCredentialReady", "VhostProvisioned", "RotationTriggered", "NoRotationNeeded",
             "BootstrapComplete", "DatabaseOnboarded", "NoDatabaseCredentials"}  # fmt: skip
-    for (_, _, reason), (_, meaning, who, advice) in documented().items():
-        assert meaning
-        assert meaning.startswith("True: ") == (reason in true)
+    for (_, _, reason), entry in documented().items():
+        assert entry.meaning
+        assert entry.meaning.startswith("True: ") == (reason in true)
         if reason not in true | {"NotAllReady"}:
-            assert who in ("tenant", "platform")
-            assert advice
+            assert entry.who in ("tenant", "platform")
+            assert entry.help

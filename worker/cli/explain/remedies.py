@@ -65,17 +65,14 @@ class ReasonTable:
 
     reasons: dict[str, Remedy]
     conditions: list[str]
-    note: str = ""
 
 
 @dataclass(frozen=True)
 class Chapter:
     """The tables of reasons for the named `kinds` of order. If that list is empty, they apply to every kind."""
 
-    title: str
     tables: list[ReasonTable]
     kinds: list[str] = field(default_factory=list)
-    note: str = ""
 
 
 def remedy(kind: str, condition: str, reason: str) -> Remedy | None:

@@ -1,11 +1,11 @@
 # What each reason of a condition means, and what to do. `c5c3-orders explain` prints these remedies, and
 # `python -m docs.generate` writes them into docs/reasons.md. `Remedy` in remedies.py describes a reason's fields.
 #
-# Each entry is a chapter of that page. A chapter without `kinds`, or a table without `conditions`, is for all of them.
+# Each entry is a chapter for some kinds. A chapter without `kinds`, or a table without `conditions`, is for all of them.
 # A remedy may have the placeholders {order}, {namespace}, {place}, {plane}, {plane_namespace} and {files}.
 
-- title: All kinds
-  tables:
+# All kinds
+- tables:
     - conditions: [Ready]
       reasons:
         AllReady:
@@ -43,10 +43,7 @@
             `controlPlaneRef.namespace`, the plane is looked up in the order's own namespace. The field is immutable, so
             delete the order and create it again to correct it.
 
-- title: >-
-    KeystoneProject, KeystoneUser, KeystoneRoleAssignment, KeystoneApplicationCredential, KeystoneCatalogEntry,
-    MariaDBDatabase and RabbitMQVhost
-  kinds:
+- kinds:
     - KeystoneProject
     - KeystoneUser
     - KeystoneRoleAssignment
@@ -69,10 +66,7 @@
           help: Register the cluster again, with a Secret that has a shorter name, and delete the former Secret.
           in_message: true
 
-- title: >-
-    KeystoneProject, KeystoneUser, KeystoneRoleAssignment, KeystoneApplicationCredential, KeystoneCatalogEntry and
-    KeystoneService
-  kinds:
+- kinds:
     - KeystoneProject
     - KeystoneUser
     - KeystoneRoleAssignment
@@ -134,8 +128,7 @@
             The worker probably lacks an RBAC rule, which `c5c3-orders doctor` names. Upgrade the chart with
             `rbac.create=true`. Without Helm, run `kubectl apply --server-side -f {files}/deploy/rbac/management.yaml`.
 
-- title: KeystoneProject
-  kinds: [KeystoneProject]
+- kinds: [KeystoneProject]
   tables:
     - conditions: [ProjectReady]
       reasons:
@@ -184,8 +177,7 @@
             Delete the listed orders. If one is being deleted already, `c5c3-orders explain` for that order shows what
             it waits for.
 
-- title: KeystoneUser
-  kinds: [KeystoneUser]
+- kinds: [KeystoneUser]
   tables:
     - conditions: [UserReady]
       reasons:
@@ -257,8 +249,7 @@
           help: Create a KeystoneRoleAssignment for this user and that project, or remove the field.
           in_message: true
 
-- title: KeystoneRoleAssignment
-  kinds: [KeystoneRoleAssignment]
+- kinds: [KeystoneRoleAssignment]
   tables:
     - conditions: [AssignmentReady]
       reasons:
@@ -345,8 +336,7 @@
           who: tenant
           help: Delete the listed orders, or order another role for the same user and project.
 
-- title: KeystoneApplicationCredential
-  kinds: [KeystoneApplicationCredential]
+- kinds: [KeystoneApplicationCredential]
   tables:
     - conditions: [CredentialReady]
       reasons:
@@ -396,10 +386,8 @@
           who: platform
           help: Look up the reason of `CredentialReady`. The Secret is delivered once that condition is True.
 
-- title: References of KeystoneRoleAssignment and KeystoneApplicationCredential
-  kinds: [KeystoneRoleAssignment, KeystoneApplicationCredential]
-  note: >-
-    While an order has one of these reasons, its role or credential keeps working, but the credential is not rotated.
+# References of KeystoneRoleAssignment and KeystoneApplicationCredential
+- kinds: [KeystoneRoleAssignment, KeystoneApplicationCredential]
   tables:
     - conditions: [AssignmentReady, CredentialReady]
       reasons:
@@ -424,8 +412,8 @@
           help: If this lasts, run `c5c3-orders list ksuser -n {namespace}`, and look up the user's reason.
         WaitingForProject: *waiting-for-project
 
-- title: Delivery of KeystoneUser and KeystoneApplicationCredential
-  kinds: [KeystoneUser, KeystoneApplicationCredential]
+# Delivery of KeystoneUser and KeystoneApplicationCredential
+- kinds: [KeystoneUser, KeystoneApplicationCredential]
   tables:
     - conditions: [DeliveryReady]
       reasons:
@@ -460,8 +448,7 @@
           in_message: true
         DeliveryError: *error
 
-- title: KeystoneService
-  kinds: [KeystoneService]
+- kinds: [KeystoneService]
   tables:
     - conditions: [CatalogReady, AccountReady]
       reasons:
@@ -540,8 +527,7 @@
         SecretInUse: *secret-in-use
         ServiceAccountError: *error
 
-- title: MariaDBDatabase
-  kinds: [MariaDBDatabase]
+- kinds: [MariaDBDatabase]
   tables:
     - conditions: [DatabaseReady, DeliveryReady]
       reasons:
@@ -638,8 +624,7 @@
         DeliveryRefused: *delivery-refused
         DeliveryError: *error
 
-- title: KeystoneCatalogEntry
-  kinds: [KeystoneCatalogEntry]
+- kinds: [KeystoneCatalogEntry]
   tables:
     - conditions: [CatalogReady]
       reasons:
@@ -670,8 +655,7 @@
             endpoint and puts it back, or deletes the order and creates it again.
         CatalogError: *error
 
-- title: RabbitMQVhost
-  kinds: [RabbitMQVhost]
+- kinds: [RabbitMQVhost]
   tables:
     - conditions: [VhostReady, DeliveryReady]
       reasons:
@@ -774,8 +758,7 @@
         DeliveryRefused: *delivery-refused
         DeliveryError: *error
 
-- title: CredentialRotation
-  kinds: [CredentialRotation]
+- kinds: [CredentialRotation]
   tables:
     - conditions: [Ready]
       reasons:
@@ -868,9 +851,15 @@
           who: platform
           help: Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. The request is retried by itself.
 
-- title: A served ControlPlane
-  kinds: [ControlPlane]
+- kinds: [ControlPlane]
   tables:
+    - conditions: [Ready]
+      reasons:
+        NotReported:
+          meaning: Nothing has reported on this ControlPlane yet, so its condition is Unknown.
+          who: platform
+          help: >-
+            If this lasts, serve its namespace: `run --serve`, the chart's `planes.serve`, or `C5C3_SERVE_PLANES`.
     - conditions: [AdminCredentialReady]
       reasons:
         AdminCredentialReady:
@@ -955,8 +944,6 @@
             `planes.serve`, or `C5C3_SERVE_PLANES`.
           in_message: true
     - conditions: [DBCredentialsReady]
-      note: >-
-        Only a plane without a Keystone has this condition. If you have set it by hand with another reason, it is kept.
       reasons:
         DatabaseOnboarded:
           meaning: >-
@@ -999,9 +986,8 @@
             Scale CobaltCore's Deployment to zero. To leave the planes to it, remove `run --serve`, the chart's
             `planes.serve`, or `C5C3_SERVE_PLANES`.
 
-- title: On an External plane
-  note: If the plane's Keystone is External, an order has one of these reasons when K-ORC cannot use that Keystone.
-  tables:
+# On an External plane
+- tables:
     - conditions: [ProjectReady, UserReady, AssignmentReady, CredentialReady, CatalogReady, AccountReady]
       reasons:
         AuthenticationFailed:
