@@ -8,48 +8,65 @@ from temporalio.exceptions import ApplicationError
 
 from activities.keystone import membership
 from activities.keystone.removal import read_joined
+from activities.projection.projection import Projection
 from activities.step import references
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from workflows.access import grants
+from workflows.api.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE
+from workflows.api.lockout import Lockout
+from workflows.children.progress import Progress
 from workflows.children.removal import Removing
-from workflows.keystone.adoption import is_kept
+from workflows.declaration.owners import namespace_label
+from workflows.declaration.references import name_at
 from workflows.keystone.answers import proof_kind
-from workflows.keystone.child import detach
 from workflows.keystone.membership import GroupMembership, Membership
-from workflows.keystoneroleassignment import decide, kind, manifests, reasons
+from workflows.keystone.revocation import domain_of, revocations
+from workflows.keystoneroleassignment import claim, decide, kind, manifests, reasons
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Seen, reference
 from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
 
 
 @implements(kind.ASSIGN)
 async def assign_role(ctx: StepContext) -> Decision:
-    """Checks the consent and the references, then imports the role and any group, and binds the role."""
+    """Checks the consent and the references, then imports the role and any group, and claims and binds the role."""
     if refused := decide.check_consent(ctx.inputs):
         return Decision(verdict=refused)
     referenced = await references.targets(ctx)
     if refused := decide.check_order(ctx.inputs, referenced):
         return Decision(verdict=refused)
     children = ctx.children
-    listed = {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)}
+    listed = {KORC_ROLE_ASSIGNMENT, KORC_ROLE, LEASE, proof_kind(ctx.plane)}
     member: Membership | GroupMembership
     if group := decide.group_of(ctx.inputs.order.spec, ctx.plane):
         member = await membership.read_for_group(ctx, group, referenced)
         listed |= {KORC_KEYSTONE_GROUP, KORC_DOMAIN}
     else:
         member = await membership.read(ctx, referenced)
+    request = decide.Request(
+        order=ctx.inputs.ref,
+        role=ctx.inputs.order.spec["role"],
+        children=children,
+        member=member,
+        duplicate=decide.check_duplicate(ctx.inputs, referenced["siblings"]),
+    )
     await ctx.record_cluster()
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, listed)
         await read_joined(ctx, projection)
-        await projection.get_missing(
-            manifests.assignment(children, member), *manifests.joined(children, member).values()
-        )
+        await projection.get_missing(request.assignment, *request.joined.values())
         if group:
             await projection.get_missing(manifests.domain(children, group))
+        if revocations(ctx.marks, projection.seen):
+            await projection.list(ctx.plane.namespace, {KORC_PROJECT})
+        await _read_made_grant(ctx, projection)
+        await _read_lease(request, projection)
         try:
-            return await projection.drive(partial(decide.decide, ctx.inputs.order.spec["role"], children, member))
+            decision = await projection.drive(partial(decide.decide, request))
+            if await _read_lease(request, projection):  # the imports have only just reported their ids
+                return await projection.drive(partial(decide.decide, request))
+            return decision
         except ApplicationError as error:
             if error.type != TRANSPORT_RETRY_FAILED:
                 raise
@@ -57,21 +74,63 @@ async def assign_role(ctx: StepContext) -> Decision:
             raise ApplicationError(error.message, type=reasons.ERROR, non_retryable=True) from None
 
 
-@implements(kind.SPARE_SHARED_ROLE)
-async def spare_shared_role(ctx: StepContext) -> Removing:
-    """Detaches the assignment if another order has granted the same role, so that the teardown leaves the role."""
+async def _read_lease(request: decide.Request, projection: Projection) -> bool:
+    """Reads the Lease of the requested grant. Returns False if it was read before, or if the ids are unknown."""
+    grant = request.grant(projection.seen)
+    if grant is None or projection.seen.has_read(claim.lease(request.children, grant)):
+        return False
+    await projection.get(claim.lease(request.children, grant))
+    return True
+
+
+async def _read_made_grant(ctx: StepContext, projection: Projection) -> None:
+    """Reads the objects that identify the grant of the order's listed children, and then that grant's Lease."""
+    children = ctx.children
+    if claim.made_grant(children, projection.seen) is None:
+        await projection.get_missing(*claim.joined_now(children, projection.seen))
+        if unresolved := [group for group in projection.seen.of_kind(KORC_KEYSTONE_GROUP) if not group.status.id]:
+            domains = (reference(KORC_DOMAIN, ctx.plane.namespace, domain_of(group)) for group in unresolved)
+            await projection.get_missing(*domains)
+    if grant := claim.made_grant(children, projection.seen):
+        await projection.get_missing(claim.lease(children, grant))
+
+
+@implements(kind.SETTLE_CLAIM)
+async def settle_claim(ctx: StepContext) -> Removing:
+    """Makes sure that the teardown revokes the role only if the grant is this order's."""
     if ctx.inputs.plane is None:
         return Removing()
-    if not decide.granted_by_another(ctx.inputs, await references.targets(ctx)):
-        return Removing()
-    body = ctx.children.child(KORC_ROLE_ASSIGNMENT, "assignment")
+    ref = ctx.inputs.ref
+    children = ctx.children
+    names = {field: name_at(ctx.inputs.order.spec, field) for field in ("userRef", "projectRef")}
+    sharers = decide.possible_sharers(ctx.inputs, await references.referring(ctx, ctx.kind.resource, names))
 
-    def spare(seen: Seen) -> Removing:
-        live = ctx.children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
-        if live is None or live.deleting or is_kept(live):
-            return Removing()
-        return Removing(writes=(detach(live),))
+    def settle(seen: Seen) -> Removing:
+        return claim.decide_before_removal(ref, children, seen, spare=decide.is_shared(ref, children, sharers, seen))
 
     async with await ctx.projection() as projection:
-        await projection.get(body)
-        return await projection.drive(spare)
+        await projection.list(ctx.plane.namespace, {KORC_ROLE_ASSIGNMENT, KORC_ROLE, LEASE})
+        await _read_made_grant(ctx, projection)
+        if sharers and claim.assignment_of(children, projection.seen):
+            labels = namespace_label(ctx.kind, ref.namespace)
+            for raw in (await ctx.management.list(KORC_ROLE_ASSIGNMENT, ctx.plane.namespace, labels=labels))["items"]:
+                projection.take(KORC_ROLE_ASSIGNMENT, raw)
+        return await projection.drive(settle)
+
+
+@implements(kind.WITHDRAW_ROLE)
+async def withdraw_role(ctx: StepContext, lockout: Lockout) -> Progress:
+    """Revokes the role for a lockout if the grant is this order's, and then releases the Lease."""
+    if lockout.undo:
+        return Progress()  # the order grants its role again by itself
+
+    def withdraw(seen: Seen) -> Progress:
+        settling = claim.decide_before_removal(ctx.inputs.ref, ctx.children, seen)
+        return grants.decide_roles(ctx.children, seen, settling)
+
+    async with await ctx.projection() as projection:
+        listed = {KORC_ROLE_ASSIGNMENT, KORC_ROLE, KORC_PROJECT, LEASE, proof_kind(ctx.plane)}
+        await projection.list(ctx.plane.namespace, listed)
+        await read_joined(ctx, projection)
+        await _read_made_grant(ctx, projection)
+        return await projection.drive(withdraw)

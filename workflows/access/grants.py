@@ -28,8 +28,10 @@ _RESTRICTED = (
 )
 
 
-def decide_roles(children: Manifests, seen: Seen) -> Progress:
-    """Deletes the order's role assignments on projects."""
+def decide_roles(children: Manifests, seen: Seen, first: Removing | None = None) -> Progress:
+    """Deletes the order's role assignments on projects. `first` is a stage that has to be complete before."""
+    if first is not None and first.left:
+        return of_removal(_roles(seen), first)
     if _user_is_in_doubt(seen):
         return pending(_roles(seen), _IN_DOUBT)
 

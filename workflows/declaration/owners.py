@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from workflows.api.lockout import Lockout
 from workflows.declaration.kind import OrderKind
-from workflows.reconcile.naming import order_named
+from workflows.reconcile.naming import CLAIMS, GRANT, order_named
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef, holder_of
 
@@ -29,7 +29,12 @@ def owners(kind: OrderKind, lockout: Lockout, children: Iterable[Body], claims: 
             by_labels[labelled] = labelled
     # Labels keep the name that a cluster had at their creation. The holder of a claim has its current name.
     for claim in claims:
-        if labelled := _labelled(kind, claim):
+        labelled = _labelled(kind, claim)
+        if labelled is None:
+            continue
+        if claim["metadata"]["labels"].get(CLAIMS) == GRANT:
+            by_labels.setdefault(labelled, labelled)  # its holder gets the new name only once the order is served
+        else:
             holder = holder_of(claim) or labelled
             by_labels[labelled] = labelled.model_copy(update={"cluster": holder.cluster}).under(labelled.cluster)
     on_cluster = [order for order in by_labels.values() if order.cluster in lockout.cluster_names]

@@ -7,6 +7,9 @@ then releases the object, and the access stays. So the deletion of a role assign
 2. Once the child is gone, a search for that resource must find nothing, and a proof must follow (`answers`).
 3. If the search finds the resource, a child that can only adopt it is created and deleted, and the search is repeated.
 
+A project may outlive its K-ORC object, because it is retained or was only imported. So if the search for a role cannot
+use that object, the revocation imports the project by its id.
+
 K-ORC deletes a credential with the user's own login. The plane's admin takes its place if that login is refused, is
 withdrawn, or has never made the credential. That is not the default, because K-ORC then searches all users. Keystone
 refuses an admin who logs in with a restricted application credential. The user's login is then tried again, once each
@@ -33,6 +36,7 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
+from workflows.children.removal import SWEPT_WITH
 from workflows.children.state import ChildState
 from workflows.keystone import adoption, korc
 from workflows.keystone.answers import (
@@ -59,7 +63,11 @@ RELEASE_REQUESTED = "c5c3.io/release-requested-at"
 
 REVOKES = "c5c3.io/revokes"
 """Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
+_ON_PROJECT = "c5c3.io/revokes-on-project"
+"""Annotation of that probe: the id of the project, if the role is on the project of another order."""
 
+_PROJECT = "-project-probe"
+"""Suffix of the import that stands in for the object of another order's project."""
 _ADOPTER = "-adopter-probe"
 """Suffix of the child that adopts a resource which K-ORC has left in Keystone, in order to delete it."""
 
@@ -166,6 +174,12 @@ def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
     if child.kind == KORC_APPLICATION_CREDENTIAL:
         filter_["name"] = adoption.name_of(child)
     probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
+    is_on_other_project = not filter_.get("projectRef", marks.prefix).startswith(marks.prefix)
+    if child.kind == KORC_ROLE_ASSIGNMENT and is_on_other_project:
+        live = seen.of(probe)
+        recorded = live.metadata.annotations.get(_ON_PROJECT) if live else None
+        if project_id := recorded or child.status.resource.get("projectID"):
+            probe["metadata"]["annotations"][_ON_PROJECT] = project_id
 
     # An existing probe keeps its id, because a failed reconciliation empties the child's status. Without any id, the
     # probe finds nothing and only serves as the record.
@@ -250,26 +264,24 @@ class Revocation:
     @property
     def uses(self) -> set[str]:
         """Returns the names of the children that stay until the revocation is over."""
-        helpers = {self.name + suffix for suffix in (PROBE, SEARCH, ANSWER, _ADOPTER)}
+        helpers = {self.name + suffix for suffix in (PROBE, SEARCH, ANSWER, _ADOPTER, _PROJECT)}
         return helpers | _imports(self.filter)
 
     @property
     def joined(self) -> list[Body]:
         """Returns the role, user, group and project that the search refers to. They may be other orders' children."""
-        kinds = {
-            "roleRef": KORC_ROLE,
-            "userRef": KORC_USER,
-            "groupRef": KORC_KEYSTONE_GROUP,
-            "projectRef": KORC_PROJECT,
-        }
-        names = self.filter
-        namespace = self.probe.metadata.namespace
-        return [reference(kind, namespace, names[field]) for field, kind in kinds.items() if field in names]
+        return joined_by(self.filter, self.probe.metadata.namespace)
 
     def child(self, suffix: str = "") -> dict[str, Any]:
         """Returns a manifest without a spec for the revoked child, or for its helper with this suffix."""
         kind = PROBED[self.kind].probe_kind if suffix == PROBE else self.kind
         return helper(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
+
+
+def joined_by(names: Body, namespace: str) -> list[Body]:
+    """Returns the role, the user or group, and the project that the fields of a role assignment name, in this order."""
+    kinds = {"roleRef": KORC_ROLE, "userRef": KORC_USER, "groupRef": KORC_KEYSTONE_GROUP, "projectRef": KORC_PROJECT}
+    return [reference(kind, namespace, names[field]) for field, kind in kinds.items() if field in names]
 
 
 def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
@@ -291,7 +303,11 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
     """
     login = plane.managed_cred_ref
     message = PROBED[revocation.kind].message
-    search = importing(revocation.child(SEARCH), login, {"filter": revocation.filter})
+    filter_ = revocation.filter
+    project = _project_import(revocation, login, seen)
+    if project is not None:
+        filter_["projectRef"] = project["metadata"]["name"]
+    search = importing(revocation.child(SEARCH), login, {"filter": filter_})
     adopter = revocation.child(_ADOPTER)
     live_search = seen.of(search)
     live_adopter = seen.of(adopter)
@@ -299,10 +315,13 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
     if live_adopter is not None and not live_adopter.deleting and live_adopter.spec.get("cloudCredentialsRef") != login:
         return waiting(message, live_adopter, *switch_login(live_adopter, login))  # the plane's login has changed
 
+    if live_search is not None and not live_search.deleting and korc.import_filter(live_search) != filter_:
+        return waiting(message, None, write(Act.DELETE, search))  # it refers to the project's former object
+
     resource_is_left = live_search is not None and not live_search.deleting and korc.available(live_search)
     if resource_is_left and live_adopter is None:
         # K-ORC has released the child and left its resource. Only a managed child can delete that, so one adopts it.
-        return waiting(message, None, write(Act.CREATE, _adopting(adopter, revocation, login)))
+        return waiting(message, None, write(Act.CREATE, _adopting(adopter, filter_, login)))
     if resource_is_left:
         return waiting(message, None, write(Act.DELETE, search))  # it is repeated once the adopter is gone
 
@@ -313,24 +332,55 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
         return waiting(message, live_adopter)
 
     answer = proof(revocation.name + ANSWER, revocation.kind, revocation.marks, plane, login)
-    is_empty = live_search is not None and _found_nothing(live_search, revocation, seen)
-    return decide_absent([search], answer, message, seen, empty=is_empty)
+    knows_project = project is not None or _ON_PROJECT in revocation.probe.metadata.annotations
+    is_empty = live_search is not None and _found_nothing(live_search, seen, knows_project=knows_project)
+    # The import is repeated with the search, because a gateway's 404 reads like a deleted project.
+    searches = [search] if project is None else [project, search]
+    return decide_absent(searches, answer, message, seen, empty=is_empty)
 
 
-def _found_nothing(search: Child, revocation: Revocation, seen: Seen) -> bool:
+def _project_import(revocation: Revocation, login: Body, seen: Seen) -> dict[str, Any] | None:
+    """Returns the import of a role's project, if the search cannot use the project's own object. Otherwise None."""
+    marks = revocation.marks
+    namespace = revocation.probe.metadata.namespace
+    name = revocation.filter.get("projectRef", marks.prefix)
+    if revocation.kind != KORC_ROLE_ASSIGNMENT or name.startswith(marks.prefix):
+        return None
+    body = helper(KORC_PROJECT, revocation.name + _PROJECT, namespace, marks)
+    body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
+    ordered = reference(KORC_PROJECT, namespace, name)
+    if not seen.has_read(ordered):
+        return None  # the revocation has only just begun, and the next pass reads the object
+    project = seen.of(ordered)
+    id_ = revocation.probe.metadata.annotations.get(_ON_PROJECT) or _imported_id(project)
+    if project is not None and not project.deleting and not _will_not_resolve(project):
+        # A later order of the same name may have another project.
+        is_same = not id_ or project.status.id in ("", id_)
+        if is_same and seen.of(body) is None:
+            return None
+    id_ = id_ or (project.status.id if project else "")
+    return importing(body, login, {"id": id_}) if id_ else None
+
+
+def _found_nothing(search: Child, seen: Seen, *, knows_project: bool) -> bool:
     """True if the search shows that the access has ended.
 
     Either it has found nothing, or it cannot run because the role, user, group or project that it names is gone.
+
+    knows_project  the project can be imported by its id, so a missing object for it proves nothing
     """
     if korc.pending_external(search):
         return True
-    if korc.latest_message(search).endswith(" to be created"):
+    message = korc.latest_message(search)
+    if message.endswith(" to be created") and not (knows_project and "Project/" in message):
         return True  # K-ORC waits for an object that the search refers to, and which does not exist
-    for body in revocation.joined:
-        live = seen.of(body)
-        if live is not None and (_will_not_resolve(live) or _lacks_domain(live, seen)):
-            return True
-    return False
+    joined = map(seen.of, joined_by(korc.import_filter(search), search.metadata.namespace))
+    return any(live is not None and cannot_resolve(live, seen) for live in joined)
+
+
+def cannot_resolve(child: Child, seen: Seen) -> bool:
+    """True if K-ORC does not find the child's resource, or has given the child up."""
+    return _will_not_resolve(child) or _lacks_domain(child, seen)
 
 
 def _will_not_resolve(child: Child) -> bool:
@@ -346,10 +396,10 @@ def _lacks_domain(child: Child, seen: Seen) -> bool:
     return domain is None or _will_not_resolve(domain)
 
 
-def _adopting(body: Body, revocation: Revocation, login: Body) -> dict[str, Any]:
+def _adopting(body: Body, filter_: Body, login: Body) -> dict[str, Any]:
     """Returns the manifest of a managed child that adopts the revoked resource."""
-    resource = revocation.filter
-    if revocation.kind == KORC_APPLICATION_CREDENTIAL:
+    resource = dict(filter_)
+    if body["kind"] == KORC_APPLICATION_CREDENTIAL:
         resource["secretRef"] = "c5c3-never-created"  # without this Secret, K-ORC cannot create a new credential
     return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}
 

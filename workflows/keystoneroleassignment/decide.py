@@ -4,28 +4,36 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_DOMAIN, KORC_GROUP, KORC_KEYSTONE_GROUP, KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from workflows.api.kinds import (
+    KEYSTONE_ROLE_ASSIGNMENT,
+    KORC_DOMAIN,
+    KORC_GROUP,
+    KORC_KEYSTONE_GROUP,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+)
 from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.children.removal import decide_removal
-from workflows.children.state import Phase, blocking, writes_of
-from workflows.keystone import binding, korc, membership
+from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
+from workflows.keystone import adoption, binding, korc, membership, projects
 from workflows.keystone.answers import PROBE
-from workflows.keystone.child import blocked, decide_child
-from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROOFS
+from workflows.keystone.child import PROBING, blocked, decide_child
+from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.revocation import revocations
-from workflows.keystoneroleassignment import manifests, reasons
+from workflows.keystoneroleassignment import claim, existing, manifests, reasons
 from workflows.keystoneroleassignment.group import decide_group, group_key, imports_another
 from workflows.reconcile import unknown
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.naming import keystone_name_key, order_named
+from workflows.reconcile.observed import Body, Seen, mention, reference_to
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
@@ -33,16 +41,48 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 LONGEST_ROLE = 64
 """K-ORC's limit for the name of a role."""
 
-CHILDREN = (ASSIGNMENTS, GROUPS, *PROOFS)
-"""`PROOFS` includes the kinds of the imports of the role and of a group's domain."""
+CHILDREN = (ASSIGNMENTS, GROUPS, PROJECTS, *PROOFS)
+"""`PROOFS` includes the kinds of the imports of the role and of a group's domain. A revocation may import a project."""
 
 _SUFFIXES = {KORC_ROLE: "role", KORC_DOMAIN: "domain", KORC_KEYSTONE_GROUP: "group", KORC_ROLE_ASSIGNMENT: "assignment"}
 
 _REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
-"""An assignment has no probe and claims no name, so the other phases do not occur."""
+_SEARCH_REASONS = _REASONS | {Phase.WAITING: PROBING, Phase.COLLISION: reasons.COLLISION}
 _GROUP_REASONS = _REASONS | {Phase.WAITING: reasons.WAITING_FOR_GROUP, Phase.COLLISION: reasons.GROUP_MISMATCH}
 
 References = Mapping[str, Sequence[Body]]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Request:
+    """What an admitted order asks for.
+
+    duplicate  the refusal if an older order in the namespace has the same names
+    """
+
+    order: OrderRef
+    role: str
+    children: Manifests
+    member: Membership | GroupMembership
+    duplicate: Verdict | None
+
+    @property
+    def group(self) -> Group | None:
+        return self.member.group if isinstance(self.member, GroupMembership) else None
+
+    @property
+    def assignment(self) -> Body:
+        return manifests.assignment(self.children, self.member)
+
+    @property
+    def joined(self) -> dict[str, Body]:
+        return manifests.joined(self.children, self.member)
+
+    def grant(self, seen: Seen) -> claim.Grant | None:
+        """Returns the grant of the existing children, or else the one to make. None while an id is unknown."""
+        if claim.joined_now(self.children, seen):
+            return claim.made_grant(self.children, seen)
+        return claim.resolved_grant(list(self.joined.values()), seen)
 
 
 def group_of(spec: Body, plane: ControlPlane) -> Group | None:
@@ -100,48 +140,155 @@ def _group_not_allowed(inputs: StepInput) -> Verdict | None:
 
 
 def check_order(inputs: StepInput, references: References) -> Verdict | None:
-    """Refuses an order whose user or project is not ready, that repeats an older one, or whose role is too long."""
-    return (
-        membership.check_references(reasons.ASSIGNMENT_READY, inputs, references)
-        or _duplicate(inputs, references)
-        or _too_long(inputs.order.spec["role"])
-    )
+    """Refuses an order whose user or project is not ready, or whose role is too long."""
+    refused = membership.check_references(reasons.ASSIGNMENT_READY, inputs, references)
+    return refused or _too_long(inputs.order.spec["role"])
 
 
-def decide(role: str, children: Manifests, member: Membership | GroupMembership, seen: Seen) -> Decision:
+def decide(request: Request, seen: Seen) -> Decision:
     """Returns the order's condition, status and next writes."""
-    group = member.group if isinstance(member, GroupMembership) else None
-    if unserved := _check_kinds_are_served(role, group, seen):
+    children = request.children
+    if unserved := _check_kinds_are_served(request.role, request.group, seen):
         return Decision(verdict=unserved)
+    if frozen := existing.check_consent(request.order, children.plane, seen.of(request.joined["projectID"])):
+        return Decision(verdict=frozen)
+    if _is_left_by_earlier_order(request.role, request.group, request.assignment, children, seen):
+        return _remove_leftovers(request, seen)
 
-    wanted = manifests.assignment(children, member)
-    joined = manifests.joined(children, member)
-    unknown_children = unknown.unknown_children(children.marks, seen, partial(_could_make, children))
-    if _is_left_by_earlier_order(role, group, wanted, children, seen):
-        return replace(_remove_leftovers(children, unknown_children, seen), fields=dict.fromkeys(joined))
+    live = claim.assignment_of(children, seen)
+    made = claim.made_grant(children, seen)
+    has_lease = bool(claim.own_leases(children, seen))
+    is_detached = live is not None and adoption.is_kept(live) and not has_lease
+    if is_detached or claim.foreign_lease(children, made, seen):
+        return _yield_grant(request, seen)
+    # An order that has the Lease stays the owner, because a restore can make either of two duplicates the older one.
+    if request.duplicate is not None and not has_lease:
+        return Decision(verdict=request.duplicate)
 
-    if group is not None:
-        group_state = decide_group(group, wanted, children, seen)
+    decision = _decide_children(request, seen)
+    if made is not None and (taking := claim.taking(request.order, children, made, seen)):
+        return replace(decision, writes=taking)  # the verdict stays, so an order from an earlier release stays Ready
+    return decision
+
+
+def _decide_children(request: Request, seen: Seen) -> Decision:
+    """Imports the group and the role, claims the grant, and then creates the assignment."""
+    children = request.children
+    wanted = request.assignment
+    joined = request.joined
+    if request.group is not None:
+        group_state = decide_group(request.group, wanted, children, seen)
         if not group_state.ready:
-            decision = blocked(reasons.ASSIGNMENT_READY, children.plane, group_state, _GROUP_REASONS)
-            return replace(decision, writes=group_state.writes)
+            return _blocked_by(group_state, children, _GROUP_REASONS)
 
-    # A new assignment is created at once, and K-ORC waits for the role. The joined ids matter only once it exists.
-    assignment = decide_child(wanted, children.marks, seen, joined if seen.of(wanted) else None)
-    states = binding.decide_binding(manifests.role(children, role), wanted, assignment, children.marks, seen)
-    cleanup = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE))
+    # The joined ids matter only once the assignment exists. K-ORC itself waits for a user that is being updated.
+    is_new = seen.of(wanted) is None
+    assignment = decide_child(wanted, children.marks, seen, None if is_new else joined)
+    role = manifests.role(children, request.role)
+    states = binding.decide_binding(role, wanted, assignment, children.marks, seen)
+    is_created_now = is_new and applies(assignment) and len(states) > 1
+    if is_created_now and (unclaimed := _claim_first(request, states[0], seen)):
+        return unclaimed
+
+    cleanup = decide_removal(CHILDREN, children.marks, children.plane, seen, _is_no_probe)
     if blocker := blocking(states):
         decision = blocked(reasons.ASSIGNMENT_READY, children.plane, blocker, _REASONS)
         return replace(decision, writes=(*cleanup.writes, *writes_of(states)))
 
     ids = assignment.child.status.resource if assignment.child else {}
-    message = f"Role {role!r} is assigned to {member}."
+    message = f"Role {request.role!r} is assigned to {request.member}."
     assigned = Decision(
         verdict=Verdict(type=reasons.ASSIGNMENT_READY, status=True, reason=reasons.ASSIGNED, message=message),
         writes=cleanup.writes,
         fields={field: ids[field] for field in joined if ids.get(field)},
     )
-    return unknown.with_remarks(assigned, unknown.describe(unknown.mentions(unknown_children)))
+    return unknown.with_remarks(assigned, unknown.describe(unknown.mentions(_unknown_children(children, seen))))
+
+
+def _claim_first(request: Request, role: ChildState, seen: Seen) -> Decision | None:
+    """Claims the grant before the assignment is created. Returns None once the order has the Lease.
+
+    role  the state of the role's import
+    """
+    children = request.children
+    if not role.ready:
+        return _blocked_by(role, children, _REASONS)
+    grant = request.grant(seen)
+    if grant is None:
+        missing = [mention(body) for body in request.joined.values() if not _has_id(body, seen)]
+        return Decision(verdict=_waiting(f"The role is granted once K-ORC has an id for {' and '.join(missing)}."))
+
+    claiming = Decision(verdict=_waiting(f"Role {request.role!r} has yet to be claimed."))
+    if outdated := claim.releasing_others(children, grant, seen):
+        return replace(claiming, writes=outdated)
+    if foreign := claim.foreign_lease(children, grant, seen):
+        cleanup = decide_removal(CHILDREN, children.marks, children.plane, seen, _is_no_probe)
+        verdict = _granted_by_another(request, foreign)
+        return Decision(verdict=verdict, writes=cleanup.writes, fields=dict.fromkeys(request.joined))
+
+    lease = claim.lease(children, grant)
+    project = seen.of(request.joined["projectID"])
+    is_on_existing_project = project is not None and projects.is_import(project)
+    if request.group is not None and is_on_existing_project and seen.of(lease) is None:
+        if not seen.has_read(lease):
+            return claiming  # the step reads the Lease, because a grant that the search finds may be another order's
+        described = f"role {request.role!r} of {request.member}"
+        searched = existing.decide_search(request.assignment, described, children, seen)
+        if not searched.ready:
+            return replace(_blocked_by(searched, children, _SEARCH_REASONS), fields=dict.fromkeys(request.joined))
+
+    taking = claim.taking(request.order, children, grant, seen)
+    return replace(claiming, writes=taking) if taking else None
+
+
+def _yield_grant(request: Request, seen: Seen) -> Decision:
+    """Removes the assignment of an order that has lost the Lease, and leaves the grant in Keystone."""
+    children = request.children
+    name = request.assignment["metadata"]["name"]
+    removing = claim.decide_before_removal(request.order, children, seen)
+    if not removing.left:
+        removing = decide_removal((ASSIGNMENTS,), children.marks, children.plane, seen, lambda other: other != name)
+    if foreign := claim.foreign_lease(children, claim.made_grant(children, seen), seen):
+        verdict = _granted_by_another(request, foreign)
+    else:
+        verdict = _waiting(f"The order's assignment is detached. The order waits for {'; '.join(removing.left)}.")
+    return Decision(verdict=verdict, writes=removing.writes, fields=dict.fromkeys(request.joined), linger=True)
+
+
+def _granted_by_another(request: Request, lease: Child) -> Verdict:
+    """Reports that another order has the grant. That order is named only if it is in the same namespace."""
+    order = request.order
+    owner = order_named(KEYSTONE_ROLE_ASSIGNMENT.kind, lease.metadata.labels)
+    named = "An order in another namespace or cluster"
+    if owner is not None and (owner.cluster, owner.namespace) == (order.labelled_cluster, order.namespace):
+        named = f"KeystoneRoleAssignment {owner.key}"
+    message = (
+        f"{named} has claimed role {request.role!r} of {request.member}. This order grants the role again once that"
+        " one is deleted. If that order's finalizer was removed by hand, the platform team deletes its children and"
+        f" then {mention(reference_to(lease))}; `c5c3-orders doctor` lists them."
+    )
+    return not_ready(reasons.ASSIGNMENT_READY, reasons.DUPLICATE, message)
+
+
+def _blocked_by(state: ChildState, children: Manifests, by_phase: Mapping[Phase, str]) -> Decision:
+    return replace(blocked(reasons.ASSIGNMENT_READY, children.plane, state, by_phase), writes=state.writes)
+
+
+def _waiting(message: str) -> Verdict:
+    return not_ready(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
+
+
+def _has_id(body: Body, seen: Seen) -> bool:
+    live = seen.of(body)
+    return live is not None and bool(live.status.id)
+
+
+def _is_no_probe(name: str) -> bool:
+    return not name.endswith(PROBE)
+
+
+def _unknown_children(children: Manifests, seen: Seen) -> list[Child]:
+    return unknown.unknown_children(children.marks, seen, partial(_could_make, children))
 
 
 def _check_kinds_are_served(role: str, group: Group | None, seen: Seen) -> Verdict | None:
@@ -184,57 +331,67 @@ def _imports_another_role(role: str, children: Manifests, seen: Seen) -> bool:
     return any(keystone_name_key(name) != keystone_name_key(role) for name in names if name)
 
 
-def _remove_leftovers(children: Manifests, unknown_children: Sequence[Child], seen: Seen) -> Decision:
+def _remove_leftovers(request: Request, seen: Seen) -> Decision:
     """Removes the children that an earlier order of this name has left, and returns the False condition meanwhile.
 
-    `unknown_children`, which this kind would never create, stay unless they refer to a child that is removed.
+    Children that this kind would never create stay, unless they refer to a child that is removed.
     """
-    own_names = {children.name(suffix) for suffix in _SUFFIXES.values()}
-    kept = unknown.names_to_keep(unknown_children, must_go=lambda name: name in own_names)
-    removing = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: name in kept)
+    children = request.children
+    removing = claim.decide_before_removal(request.order, children, seen)
+    if not removing.left:
+        own_names = {children.name(suffix) for suffix in _SUFFIXES.values()}
+        kept = unknown.names_to_keep(_unknown_children(children, seen), must_go=lambda name: name in own_names)
+        removing = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: name in kept)
     message = (
         f"An earlier order of this name has left another assignment. The order waits for {'; '.join(removing.left)}."
     )
-    verdict = not_ready(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
-    return Decision(verdict=verdict, writes=removing.writes, linger=True)
+    return Decision(
+        verdict=_waiting(message), writes=removing.writes, fields=dict.fromkeys(request.joined), linger=True
+    )
 
 
-def granted_by_another(inputs: StepInput, references: References) -> bool:
-    """True if another order, which is not being deleted, has granted the same role. The teardown must then leave it.
+def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:
+    """Returns the names of the other orders that may have the same grant, and are not being deleted."""
+    metadata = (order["metadata"] for order in _same_role(inputs, siblings))
+    return {meta["name"] for meta in metadata if not meta.get("deletionTimestamp")} - {inputs.ref.name}
 
-    Duplicates are refused, yet two orders can have granted one role. Creation times have whole seconds and the name
-    breaks a tie, so an order that has granted its role can lose against one that was created just after it.
+
+def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: Seen) -> bool:
+    """True if the assignment of one of these orders keeps the same grant. The teardown then leaves it to that order.
+
+    Such an assignment is from an earlier release or a backup, and its order is paused, frozen or not reconciled yet.
     """
-    for order in membership.granted(_same_role(inputs, references)):
-        meta = order["metadata"]
-        if meta["name"] != inputs.ref.name and not meta.get("deletionTimestamp"):
+    own = claim.assignment_of(children, seen)
+    grant = claim.made_grant(children, seen)
+    if own is None or own.deleting or grant is None:
+        return False
+    for other in seen.of_kind(KORC_ROLE_ASSIGNMENT):
+        owner = order_named(order.kind, other.metadata.labels)
+        if owner is None or owner.cluster != order.labelled_cluster or owner.name not in sharers:
+            continue
+        if not other.deleting and not adoption.is_kept(other) and claim.reported_grant(other) == grant:
             return True
     return False
 
 
-def _same_role(inputs: StepInput, references: References) -> list[Body]:
-    """Returns the orders for the same role of the same user or group on the same project, including this one."""
+def _same_role(inputs: StepInput, siblings: Sequence[Body]) -> list[Body]:
+    """Returns the orders for the same role on the same project, for the same user or for any group."""
     role = keystone_name_key(inputs.order.spec["role"])
-    siblings = [order for order in references["siblings"] if keystone_name_key(order["spec"]["role"]) == role]
-    return [order for order in siblings if _same_actor(inputs, order)]
+    return [order for order in siblings if keystone_name_key(order["spec"]["role"]) == role]
 
 
 def _same_actor(inputs: StepInput, sibling: Body) -> bool:
-    """True if both orders are for the same user, or for the same group."""
+    """True if both orders name the same user, or the same group."""
     own_group = group_of(inputs.order.spec, inputs.admitted_plane)
     other_group = group_of(sibling["spec"], inputs.admitted_plane)
     if own_group is None or other_group is None:
         return True  # siblings have the same `userRef`
-    if group_key(own_group) == group_key(other_group):
-        return True
-    # After a rename in Keystone, two names can lead to one group.
-    own_id = inputs.order.status.get("groupID")
-    return own_id is not None and own_id == (sibling.get("status") or {}).get("groupID")
+    return group_key(own_group) == group_key(other_group)
 
 
-def _duplicate(inputs: StepInput, references: References) -> Verdict | None:
-    """Refuses all but the oldest order for one role, because deleting either of two would withdraw it for both."""
-    metadata = [order["metadata"] for order in _same_role(inputs, references)]
+def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:
+    """Refuses all but the oldest of the orders that have the same names for the actor, the project and the role."""
+    metadata = [order["metadata"] for order in _same_role(inputs, siblings) if _same_actor(inputs, order)]
     if not metadata:
         return None
     oldest = min(metadata, key=lambda meta: (meta["creationTimestamp"], meta["name"]))["name"]

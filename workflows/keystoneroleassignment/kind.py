@@ -2,12 +2,11 @@
 
 from dataclasses import replace
 
-from workflows.access.cutoffs import WITHDRAW_ROLES
 from workflows.api import kinds
 from workflows.api.orders.keystoneroleassignment import KeystoneRoleAssignmentSpec
 from workflows.declaration.kind import Identity, OrderKind, own_claim
 from workflows.declaration.references import Reference
-from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Stage, Step
+from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Cutoff, Delete, Removal, Stage, Step
 from workflows.keystone.declared import FOR_RESOURCES
 from workflows.keystone.membership import REFERENCED_BY_ASSIGNMENTS as HOLD
 from workflows.keystone.resync.declared import in_keystone
@@ -16,7 +15,9 @@ from workflows.keystoneroleassignment import decide, manifests, reasons
 _RESOURCE = kinds.KEYSTONE_ROLE_ASSIGNMENT
 _READY = ConditionType(reasons.ASSIGNMENT_READY, metric="KeystoneRoleAssignmentProvision", error=reasons.ERROR)
 ASSIGN = Step("assign_role", "assign the role of {order}", _READY)
-SPARE_SHARED_ROLE = Stage("detach the assignment if another order has bound the same role")
+SETTLE_CLAIM = Stage("claim the grant, or detach the assignment if the grant is another order's")
+WITHDRAW_ROLE = Cutoff("withdraw its roles", kinds.KORC_ROLE_ASSIGNMENT, traces=(kinds.KORC_ROLE, kinds.KORC_PROJECT))
+"""Unlike the roles of a KeystoneService, this one has a claim, and its revocation may import the project."""
 
 KIND = OrderKind(
     resource=_RESOURCE,
@@ -35,6 +36,6 @@ KIND = OrderKind(
     children=decide.CHILDREN,
     identity=Identity(marks=manifests.marks, claim=own_claim),
     inspection=in_keystone(_READY),
-    removal=Removal("remove_assignment", (SPARE_SHARED_ROLE, Delete(decide.CHILDREN), RELEASE_CLAIMS)),
-    cutoffs=(WITHDRAW_ROLES,),
+    removal=Removal("remove_assignment", (SETTLE_CLAIM, Delete(decide.CHILDREN), RELEASE_CLAIMS)),
+    cutoffs=(WITHDRAW_ROLE,),
 )

@@ -68,7 +68,8 @@ FIELD_MANAGER = "cobaltcore-operator"
 
 CLAIMS = "c5c3.io/claims"
 """Label of a claim: the kind of the claimed identity."""
-
+GRANT = "roleassignment"
+"""The value of that label for the claim on one role of a user or group on a project."""
 
 EXACT = "c5c3.io/claims-exactly"
 """Label of a service's claim that covers one spelling. Claims of earlier releases cover all spellings."""

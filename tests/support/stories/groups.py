@@ -6,15 +6,18 @@ from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.tenants import PROJECT, prefix
 from tests.support.world import World
-from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP
+from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, LEASE
+from workflows.reconcile.naming import CLAIMS, GRANT
 from workflows.reconcile.order import OrderRef
 
 GROUP = {"name": "Équipe livres", "domainName": "corp"}
+RENAMED = {"name": "books", "domainName": "corp"}
 SPELLINGS = {
     "the same group": GROUP,
     "that group in capitals": {"name": "ÉQUIPE LIVRES", "domainName": "CORP"},
     "that name without its accent": {"name": "Equipe livres", "domainName": "corp"},
     "that name in the plane's domain": {"name": "Équipe livres"},
+    "the name that the group may get": RENAMED,
     "a group that is not allowed": {"name": "admins", "domainName": "corp"},
 }
 ALLOWED = [group for group in SPELLINGS.values() if group["name"] != "admins"]
@@ -23,8 +26,7 @@ ALLOWED = [group for group in SPELLINGS.values() if group["name"] != "admins"]
 class Groups(KeystoneStory):
     """The order `one` is Ready at the start. Each group also has the role `reader`, from the administrator.
 
-    changed   a group was deleted behind K-ORC's back, or a duplicate was restored
-    replaced  the first order has lost its finalizer by hand
+    changed  a group was deleted behind K-ORC's back
     """
 
     kind = KEYSTONE_ROLE_ASSIGNMENT
@@ -33,7 +35,6 @@ class Groups(KeystoneStory):
     def __init__(self, korc: str, real: World | None = None) -> None:
         super().__init__(korc, real)
         self.changed = False
-        self.replaced = False
         self.corp = self.keystone.add("Domain", "corp")
         self.admins = self.add_group("admins", self.corp)
         self.add_group(GROUP["name"], self.corp)
@@ -62,8 +63,6 @@ class Groups(KeystoneStory):
         await self.edit_plane(namespaceAssignments=[entry])
 
     async def place(self, name: str, group: dict[str, str] = GROUP) -> None:
-        if name == "two" and self.replaced:
-            return
         await self.order(self.ref(name), group=group, projectRef={"name": "project"}, role="member")
 
     def granted(self) -> list[str]:
@@ -79,18 +78,8 @@ class Groups(KeystoneStory):
 
     @event("the first order is replaced by force with one for {}", *SPELLINGS)
     async def is_replaced(self, spelling: str) -> None:
-        """What the former order has left is revoked, even if a second order has taken it over meanwhile."""
-        if await self.find("two") is None:
-            self.replaced = True
-            await self.strip(self.ref("one"))
-            await self.place("one", SPELLINGS[spelling])
-            await self.turns(1, 1)  # until it has its finalizer, no order answers for the children
-
-    @event("what is missing is restored from the backup")
-    async def backup_is_restored(self) -> None:
-        """A restore changes which of two duplicates is older, and one may then revoke what the other is binding."""
-        await super().backup_is_restored()
-        self.changed |= await self.find("two") is not None
+        await self.strip(self.ref("one"))
+        await self.place("one", SPELLINGS[spelling])
 
     @event("the first order is lost and restored {} status", "with", "without")
     async def is_restored(self, status: str) -> None:
@@ -102,9 +91,7 @@ class Groups(KeystoneStory):
     async def import_is_deleted(self, suffix: str) -> None:
         kind = KORC_KEYSTONE_GROUP if suffix == "group" else KORC_DOMAIN
         name = prefix(self.ref("one")) + suffix
-        live = await self.admin.get(kind, self.plane, name)
-        # A restored finalizer holds a deleted child until it is removed by hand.
-        if live and "velero" not in str(live["metadata"].get("managedFields")):
+        if live := await self.admin.get(kind, self.plane, name):
             await self.admin.delete(kind, self.plane, name, live["metadata"]["uid"])
 
     @event("the project is deleted")
@@ -120,6 +107,16 @@ class Groups(KeystoneStory):
         for id_ in self.keystone.list("Group", {"name": GROUP["name"], "domainID": self.corp}):
             self.keystone.remove(id_)
             self.changed = True
+
+    @event("the administrator renames the group", weight=3)
+    async def group_is_renamed(self) -> None:
+        if not self.keystone.list("Group", {"name": RENAMED["name"], "domainID": self.corp}):
+            for id_ in self.keystone.list("Group", {"name": GROUP["name"], "domainID": self.corp}):
+                self.keystone.rows[id_].fields["name"] = RENAMED["name"]
+
+    @event("the Leases of the grants are missing, as after an upgrade")
+    async def leases_are_missing(self) -> None:
+        await self.admin.delete_all(LEASE, self.plane, {CLAIMS: GRANT})
 
     @event("the administrator creates the group in {}", "corp", "Default")
     async def group_is_created(self, domain: str) -> None:

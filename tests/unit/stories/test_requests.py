@@ -33,7 +33,7 @@ class Requests(NamedTuple):
 EXPECTED = {
     "KeystoneProject": Requests(13, 5, 14),
     "KeystoneUser": Requests(29, 14, 23),
-    "KeystoneRoleAssignment": Requests(19, 11, 25),
+    "KeystoneRoleAssignment": Requests(21, 12, 27),
     "KeystoneApplicationCredential": Requests(36, 22, 39),
     "KeystoneService": Requests(59, 24, 40),
     "KeystoneCatalogEntry": Requests(38, 7, 19),

@@ -1,4 +1,4 @@
-"""KeystoneRoleAssignment: one role of an ordered user, or of an existing group, on an ordered project."""
+"""KeystoneRoleAssignment: one role of an ordered user, or of an existing group, on a KeystoneProject."""
 
 from __future__ import annotations
 

@@ -1,0 +1,182 @@
+"""Gives each grant one owner. A **grant** is the role of a user or group on a project, as Keystone's ids identify it.
+
+Different names can lead to one grant: a group may be renamed, and several namespaces may use one project. K-ORC adopts
+a grant that exists, and revokes it with any of the RoleAssignments that have adopted it. So an order creates a Lease
+for the three ids before it creates its RoleAssignment, and keeps the Lease until the grant is proved gone. A second
+order waits for the Lease, and then grants the role again.
+
+A RoleAssignment can also exist without a Lease, after an upgrade or a restore. Its order then takes the Lease. If
+another order has it, the RoleAssignment is detached and deleted, which leaves the grant to that order.
+
+A Lease belongs to the order whose labels it has. They stay the same if the order's cluster gets another name.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, LEASE
+from workflows.children.manifests import Manifests
+from workflows.children.removal import Removing
+from workflows.keystone import adoption, korc, revocation
+from workflows.keystone.answers import PROBE
+from workflows.keystone.child import detach, detach_without_login
+from workflows.reconcile.decision import Act, Write, patch, write
+from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
+from workflows.reconcile.observed import Body, Seen, mention, reference, reference_to
+from workflows.reconcile.order import OrderRef
+
+_IDS = "c5c3.io/grant"
+"""Annotation of the Lease: the ids, for people."""
+
+_LEFT = "detached a role assignment: the grant is another order's, and stays"
+
+
+class Grant(NamedTuple):
+    """The Keystone ids of a role, of the user or group that has it, and of the project."""
+
+    role: str
+    actor: str
+    project: str
+
+
+# -- the grant --------------------------------------------------------------------------------------------------------
+
+
+def assignment_of(children: Manifests, seen: Seen) -> Child | None:
+    return children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
+
+
+def reported_grant(assignment: Child) -> Grant | None:
+    """Returns the grant in the status of a RoleAssignment. K-ORC empties that after a failed attempt."""
+    ids = assignment.status.resource
+    actor = ids.get("userID") or ids.get("groupID")
+    if not (ids.get("roleID") and actor and ids.get("projectID")):
+        return None
+    return Grant(ids["roleID"], actor, ids["projectID"])
+
+
+def resolved_grant(joined: list[Body], seen: Seen) -> Grant | None:
+    """Returns the grant that the objects for a role, an actor and a project stand for, once each has its id."""
+    ids = [live.status.id for live in map(seen.of, joined) if live is not None and live.status.id]
+    return Grant(*ids) if len(ids) == len(Grant._fields) else None
+
+
+def joined_now(children: Manifests, seen: Seen) -> list[Body]:
+    """Returns the objects that the order's RoleAssignment refers to, or its revocation once that child is gone."""
+    if assignment := assignment_of(children, seen):
+        return revocation.joined_by(korc.declared_resource(assignment), children.plane.namespace)
+    return [body for revoking in revocation.revocations(children.marks, seen) for body in revoking.joined]
+
+
+def made_grant(children: Manifests, seen: Seen) -> Grant | None:
+    """Returns the grant that the order's children keep or are revoking. None without such children, or without ids."""
+    assignment = assignment_of(children, seen)
+    reported = reported_grant(assignment) if assignment else None
+    return reported or resolved_grant(joined_now(children, seen), seen)
+
+
+# -- the Lease --------------------------------------------------------------------------------------------------------
+
+
+def lease(children: Manifests, grant: Grant) -> dict[str, Any]:
+    """Identifies the grant's Lease. Its name omits the plane's, which a lockout cannot tell from the children."""
+    name = claim_name("", KORC_ROLE_ASSIGNMENT.kind, grant.project, f"{grant.actor}/{grant.role}", exact=True)
+    return reference(LEASE, children.plane.namespace, name)
+
+
+def own_leases(children: Manifests, seen: Seen) -> list[Child]:
+    claims = (live for live in seen.of_kind(LEASE) if live.metadata.labels.get(CLAIMS) == GRANT)
+    return [live for live in claims if children.marks.own(live.metadata)]
+
+
+def foreign_lease(children: Manifests, grant: Grant | None, seen: Seen) -> Child | None:
+    """Returns the grant's Lease if another order has it."""
+    live = seen.of(lease(children, grant)) if grant else None
+    return live if live is not None and not children.marks.own(live.metadata) else None
+
+
+def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Seen) -> tuple[Write, ...]:
+    """Returns the next write with which the order gets this grant's Lease, and no other. Empty once it has.
+
+    The Lease must not be known to be foreign. If it turns out to be, its creation reads it instead.
+    """
+    wanted = lease(children, grant)
+    if outdated := releasing_others(children, grant, seen):
+        return outdated
+    spec = {"holderIdentity": order.workflow_id}
+    live = seen.of(wanted)
+    if live is None:
+        ids = f"role {grant.role} of {grant.actor} on project {grant.project}"
+        meta = {**wanted["metadata"], "labels": {**children.marks.labels, CLAIMS: GRANT}, "annotations": {_IDS: ids}}
+        return (write(Act.CREATE, {**wanted, "metadata": meta, "spec": spec}),)
+    if live.spec.get("holderIdentity") != order.workflow_id:
+        return (patch(wanted, {"spec": spec}),)  # the order's cluster has got another name
+    return ()
+
+
+def releasing_others(children: Manifests, grant: Grant, seen: Seen) -> tuple[Write, ...]:
+    """Releases the Lease of the order's former grant, after its role, actor or project has got a new id."""
+    name = lease(children, grant)["metadata"]["name"]
+    return _releasing([live for live in own_leases(children, seen) if live.metadata.name != name])
+
+
+def _releasing(leases: list[Child]) -> tuple[Write, ...]:
+    return tuple(write(Act.DELETE, reference_to(live)) for live in leases)
+
+
+# -- leaving a grant --------------------------------------------------------------------------------------------------
+
+
+def leaving_grant(children: Manifests, seen: Seen) -> tuple[Write, ...]:
+    """Returns the writes after which a removal of the order's children leaves the grant in Keystone."""
+    writes = []
+    for child in seen.of_kind(KORC_ROLE_ASSIGNMENT):
+        if not children.marks.sweeps(child.kind, child.metadata) or adoption.is_kept(child):
+            continue
+        # With a login, K-ORC would grant the role again at this write, even if its owner has just revoked it.
+        writes.append(detach(child) if child.deleting else detach_without_login(child, _LEFT))
+    for revoking in revocation.revocations(children.marks, seen):
+        writes.append(write(Act.DELETE, revoking.child(PROBE)))
+    return tuple(writes)
+
+
+def decide_before_removal(order: OrderRef, children: Manifests, seen: Seen, *, spare: bool = False) -> Removing:
+    """Makes sure that removing the order's children revokes only its own grant. Nothing is left once that is so.
+
+    It also releases the Lease as soon as the grant is proved gone.
+
+    spare  the grant stays, because another order has it without a Lease
+    """
+    assignment = assignment_of(children, seen)
+    held = own_leases(children, seen)
+    grant = made_grant(children, seen)
+    is_revoked = assignment is None and not revocation.revocations(children.marks, seen)
+    is_detached = assignment is not None and adoption.is_kept(assignment)
+
+    if is_revoked:
+        writes = _releasing(held)
+    elif spare or is_detached or foreign_lease(children, grant, seen):
+        writes = (*leaving_grant(children, seen), *_releasing(held))
+    elif grant is not None:
+        writes = taking(order, children, grant, seen)
+    elif held:
+        writes = ()
+    else:
+        return _await_ids(children, seen)
+    return Removing(writes=writes, left=("the claim on the role to be settled",) if writes else ())
+
+
+def _await_ids(children: Manifests, seen: Seen) -> Removing:
+    """Waits for the ids of a grant that may be another order's. It does not wait if one of them cannot be found."""
+    joined = [seen.of(body) for body in joined_now(children, seen)]
+    existing = [live for live in joined if live is not None]
+    if len(existing) < len(joined) or any(revocation.cannot_resolve(live, seen) for live in existing):
+        return Removing()
+    left = (
+        f"{mention(reference_to(live))} to be found, because the role may be another order's ({korc.quoted(live)})"
+        for live in existing
+        if not live.status.id
+    )
+    return Removing(left=tuple(left))

@@ -1,0 +1,81 @@
+"""Applies the rules for a role on an existing project, which no order has made.
+
+Such a project needs the plane's consent, and its team's group often has the ordered role already. K-ORC would adopt
+that grant and revoke it with the order. So a group's grant is searched for before the order claims it.
+"""
+
+from __future__ import annotations
+
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_ROLE_ASSIGNMENT
+from workflows.children.manifests import Manifests
+from workflows.children.state import ChildState, Phase, as_declared
+from workflows.keystone import answers, korc, probing, projects
+from workflows.keystone.manifests import imported
+from workflows.keystoneroleassignment import reasons
+from workflows.reconcile.decision import Act, write
+from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.ownership import describe_foreign_child
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
+
+_SEARCH = f"assignment-existing{answers.SEARCH}"
+_ANSWER = f"assignment-existing{answers.ANSWER}"
+
+
+def check_consent(order: OrderRef, plane: ControlPlane, project: Child | None) -> Verdict | None:
+    """Refuses a role on an imported project whose id the namespace's entry does not list.
+
+    The KeystoneProject checks that too, but it may be paused, and the owner of a target cluster can write its status.
+    """
+    if project is None or not projects.is_import(project):
+        return None
+    ids = {projects.imported_id(project), project.status.id} - {""}
+    is_reserved = projects.is_reserved(plane, project.status.resource.get("name", ""))
+    if ids and not is_reserved and all(projects.allows(plane, order, id_) for id_ in ids):
+        return None
+    message = (
+        f"ControlPlane {plane.key} does not admit the existing project with the id {projects.imported_id(project)!r}"
+        f' for namespace "{order.namespace}" on {order.location}; the order is frozen until allowedProjects of that'
+        " entry in spec.namespaceAssignments has the project. A project with a reserved name is never admitted."
+    )
+    return not_ready(reasons.ASSIGNMENT_READY, reasons.PROJECT_NOT_ALLOWED, message, REFRESH_SECONDS)
+
+
+def decide_search(assignment: Body, described: str, children: Manifests, seen: Seen) -> ChildState:
+    """Returns READY once Keystone is shown to lack the grant that `assignment` would make, and COLLISION if it has it.
+
+    described  the grant, for messages: `role 'member' of group …`
+    """
+    plane = children.plane
+    search = imported(children, KORC_ROLE_ASSIGNMENT, _SEARCH, assignment["spec"]["resource"])
+    answer = answers.proof(children.name(_ANSWER), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
+    message = f"Checking whether the {described} exists in Keystone already"
+    live = seen.of(search)
+    live_answer = seen.of(answer)
+
+    for probe in (live, live_answer):
+        if probe is not None and not children.marks.own(probe.metadata):
+            foreign = describe_foreign_child(probe.kind, probe.metadata.namespace, probe.metadata.name)
+            return ChildState(phase=Phase.REFUSED, message=foreign)
+    if live is not None and not live.deleting:
+        if not as_declared(live, search):
+            return answers.waiting(message, None, write(Act.DELETE, search))
+        if korc.read_probe(live) is korc.Probe.RESOLVED:
+            repeat = probing.repeat_if_stale(search, live, seen)
+            return ChildState(phase=Phase.COLLISION, message=_describe_collision(described), writes=repeat)
+
+    is_empty = live is not None and korc.pending_external(live)
+    state = answers.decide_absent([search], answer, message, seen, empty=is_empty)
+    if state.ready and live_answer is not None and korc.age(live_answer, seen.now) > 2 * answers.TRUST:
+        return answers.waiting(message, None, write(Act.DELETE, search))  # the order was interrupted after the proof
+    return state
+
+
+def _describe_collision(described: str) -> str:
+    return (
+        f"The {described} exists in Keystone, directly or as an inherited role, and no order has granted it. It is left"
+        " alone, also when this order is deleted. Delete this order if the role is to stay as it is. If an"
+        " administrator removes the role, the order grants it within minutes."
+    )
