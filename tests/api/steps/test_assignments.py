@@ -83,6 +83,8 @@ async def test_korc_state_of_the_role_is_reported_before_that_of_the_assignment(
     order = await tenant.order(ROLE)
     role, bound = order["role"], order["assignment"]
     await order.reads("WaitingForServiceAccounts", 10, f"{role.name} ")
+    await tenant.korc.of("Role").available(role.name)
+    await order.reads("WaitingForServiceAccounts", 10, bound.name)
     await bound.fail("no such grant")
     await order.reads("RoleAssignmentFailed", 10, "no such grant")
     await role.fail("two roles match")
