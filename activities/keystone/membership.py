@@ -63,7 +63,9 @@ async def _held_claim(ctx: StepContext, kind: OrderKind, ref: OrderRef, raw: Obj
     """Returns the Lease that an order on a target cluster holds. Its labels have the cluster's original name."""
     if not ref.cluster:
         return None
-    order = OrderSeen(plane_key=ctx.plane.key, spec=raw["spec"], status=raw.get("status") or {})
+    order = OrderSeen(
+        uid=raw["metadata"]["uid"], plane_key=ctx.plane.key, spec=raw["spec"], status=raw.get("status") or {}
+    )
     name = kind.identity.claim(ref, order, ctx.plane)
     if not name:
         return None

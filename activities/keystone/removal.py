@@ -8,16 +8,17 @@ from functools import partial
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.kinds import KORC_USER, LEASE
+from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, KORC_USER, LEASE
 from workflows.children.removal import Removing
 from workflows.delivery.secret import delivered_reference
-from workflows.keystone import adoption, legacy
+from workflows.keystone import adoption, legacy, projects
 from workflows.keystone.consumers import AWAIT_CONSUMERS, decide_consumers
 from workflows.keystone.removal import KORC
 from workflows.keystone.revocation import revocations
 from workflows.reconcile.naming import CLAIMS, claim_name, keystone_name_key
 
 _CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
+_OF_A_SERVICE = "c5c3.io/keystoneservice-name"
 
 
 @implements(AWAIT_CONSUMERS)
@@ -43,6 +44,23 @@ async def await_consumers(ctx: StepContext) -> Removing:
 async def read_for_removal(ctx: StepContext, projection: Projection) -> None:
     await read_shared_user(ctx, projection)
     await read_joined(ctx, projection)
+    await read_importers(ctx, projection)
+
+
+async def read_importers(ctx: StepContext, projection: Projection) -> None:
+    """Reads the imports of other orders that may use a project which this order has made.
+
+    A KeystoneService's project is kept only for a KeystoneProject. Among services, it goes with the one that made it.
+    """
+    for project in projection.seen.of_kind(KORC_PROJECT):
+        if projects.is_import(project) or not project.status.id or not ctx.marks.own(project.metadata):
+            continue
+        selectors: list[dict[str, str | None]] = [{projects.IMPORTS: project.status.id}]
+        if ctx.kind.resource == KEYSTONE_PROJECT:
+            selectors.append({_OF_A_SERVICE: None})
+        for labels in selectors:
+            for other in (await ctx.management.list(KORC_PROJECT, project.metadata.namespace, labels=labels))["items"]:
+                projection.take(KORC_PROJECT, other)
 
 
 async def read_joined(ctx: StepContext, projection: Projection) -> None:

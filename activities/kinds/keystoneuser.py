@@ -123,5 +123,7 @@ async def _secret_values(ctx: StepContext, order: UserOrder) -> _SecretValues | 
         return scope.refused
 
     consumer = await consumer_of(ctx, block, password, plane.namespace)
-    values = clouds.password_login(consumer.cloud, order.name, plane.admin_domain, password, scope.project)
+    values = clouds.password_login(
+        consumer.cloud, order.name, plane.admin_domain, password, scope.project, scope.domain
+    )
     return _SecretValues(values, consumer.additional(values), scope.refused)

@@ -21,7 +21,7 @@ from activities.projection.guard import WriteGuard
 from activities.projection.reader import Reader
 from activities.projection.subscriptions import Subscriptions
 from activities.projection.waking import Waker
-from activities.projection.writes import Fill, Writer
+from activities.projection.writes import Fill, Writer, read_claim
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET, Kind
 from workflows.children.state import undeclared
@@ -203,6 +203,9 @@ class Projection:
         if self._waker.examine(self.seen):
             self._waker.retries.due = True
         decision = decide(self.seen)
+        if readings := [write for write in decision.writes if write.act is Act.READ_CLAIM]:
+            await side_by_side(*(read_claim(self._reader, reading) for reading in readings))
+            decision = decide(self.seen)
         cluster = self._reader.management
         wanted = [write for write in decision.writes if write.act is Act.CLAIM]
         for write in wanted:

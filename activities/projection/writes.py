@@ -66,6 +66,8 @@ class Writer:
             match write.act:
                 case Act.CLAIM:
                     await self._claim(write)
+                case Act.READ_CLAIM:
+                    await read_claim(self._reader, write)
                 case Act.CREATE:
                     await self._create(write)
                 # The object was only assumed to be missing, and an apply could change a foreign object of that name.
@@ -184,6 +186,15 @@ class Writer:
 
     def _extra(self, write: Write) -> dict[str, str]:
         return {"order": self._ref.workflow_id, "child": f"{write.kind} {write.namespace}/{write.name}"}
+
+
+async def read_claim(reader: Reader, request: Write) -> None:
+    """Records the holder of a claim, or that its Lease does not exist."""
+    holder = await claims.holder_of(reader.management, request.namespace, request.name)
+    if holder is None:
+        reader.cache.record_absent(request.key)
+    else:
+        reader.cache.claims[request.name] = holder
 
 
 def _at_version(body: Object, version: str) -> Object:

@@ -39,6 +39,8 @@ ADOPTS = "c5c3.io/adopts"
 """Annotation of a Service: the order's `adopt`. A removal needs it after the block has left the spec."""
 
 _TAG = "c5c3-order-"
+_MOST_TAGS = 80
+"""The limit of Keystone and of K-ORC for the tags of a project."""
 
 Ids = Mapping[Kind, str]
 """The Keystone ids in the order's status, by the kind of their child."""
@@ -70,6 +72,9 @@ def next_manifest(wanted: Mapping[str, Any], live: Child | None, uid: str, *, ad
         # The tag keeps K-ORC's search from matching a foreign project, so a project has its real name at once.
         if tags := _project_tags(live, uid):
             resource["tags"] = tags
+        # K-ORC empties a description that the spec lacks.
+        if live is not None and (description := declared_resource(live).get("description")):
+            resource.setdefault("description", description)
     elif adopt or _may_have_real_name(live):
         # The real name from `wanted` stays. The recorded id later shows whether K-ORC has adopted another resource.
         if keystone_id := _id_to_record(live):
@@ -89,6 +94,33 @@ def _project_tags(live: Child | None, uid: str) -> list[str]:
     if live is None:
         return [f"{_TAG}{uid}"]
     return declared_resource(live).get("tags") or []
+
+
+def changed_by_hand(project: Child, probe: Child) -> dict[str, Any]:
+    """Returns the tags and the description that the probe has found, where the child declares other values.
+
+    The result is a merge patch of `spec.resource`, because an apply cannot remove a tag that a restore has written. The
+    order's tag stays in the child even if it was removed in Keystone, because it keeps K-ORC from adopting by name.
+    """
+    if project.kind != KORC_PROJECT:
+        return {}
+    declared = declared_resource(project)
+    found = probe.status.resource
+    change: dict[str, Any] = {}
+
+    tags = set(found.get("tags") or ())
+    if len(tags | order_tags(project)) <= _MOST_TAGS:
+        tags |= order_tags(project)
+    if tags != set(declared.get("tags") or ()):
+        change["tags"] = sorted(tags) or None
+    if found.get("description") != declared.get("description"):
+        change["description"] = found.get("description")
+    return change
+
+
+def order_tags(project: Child) -> set[str]:
+    """Returns the order's tag among those that the child declares. A child of the first release has no such tag."""
+    return set(filter(is_tag, declared_resource(project).get("tags") or ()))
 
 
 def _may_have_real_name(live: Child | None) -> bool:
@@ -198,8 +230,7 @@ def other_identity(child: Child, wanted: Mapping[str, Any], ids: Ids) -> str:
 def finds_only_own(child: Child) -> bool:
     """True if the child has an order's tag or an interim name, so that K-ORC cannot adopt a foreign resource for it."""
     if child.kind == KORC_PROJECT:
-        tags = declared_resource(child).get("tags") or ()
-        return any(is_tag(tag) for tag in tags)
+        return bool(order_tags(child))
     return child.kind in BY_NAME and name_of(child).startswith(INTERIM)
 
 

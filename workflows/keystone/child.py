@@ -35,6 +35,7 @@ _READ_ONLY_DOMAIN = (
     " Keystone creates no users in an LDAP domain. If the plane's domain is one, its admin needs a project in an SQL"
     " domain."
 )
+_NO_LOGIN = {"secretName": "c5c3-let-go", "cloudName": "none"}
 _DETACHED = "detached a resource in Keystone that may not be the order's: it stays when the child is deleted"
 
 
@@ -222,9 +223,20 @@ def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
     Any write wakes K-ORC. With a login, it would first adopt or change the resource of that name. `switch_login`
     restores the login once the child is being deleted.
     """
-    no_login = {"secretName": "c5c3-let-go", "cloudName": "none"}
-    spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": no_login}
+    spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": _NO_LOGIN}
     return patch(reference_to(child), {"spec": spec}, act=Act.DETACH, log=log)
+
+
+def has_no_login(child: Child) -> bool:
+    """True for a child that `detach_without_login` has written."""
+    return child.spec.get("cloudCredentialsRef") == _NO_LOGIN
+
+
+def on_delete(child: Child, *, retain: bool) -> Write:
+    """Sets whether the order's own resource stays when the child is deleted. The write wakes K-ORC like any other."""
+    spec = {"managedOptions": {"onDelete": "detach" if retain else "delete"}}
+    log = "the resource is retained" if retain else "the resource is no longer retained"
+    return patch(reference_to(child), {"spec": spec}, log=log)
 
 
 def abandon(child: Child, manifest: Body) -> Write:

@@ -28,15 +28,19 @@ PROBE_TRUST = timedelta(minutes=2)
 class Wording:
     """The parts from which the messages about a resource are composed.
 
-    named     the resource: `project 'billing'`
-    where     the scope in which the name is unique: `domain 'Default'`
-    remedy    a sentence on how to resolve a collision
-    recreate  a sentence on how to recreate a resource that was deleted in Keystone
+    named       the resource: `project 'billing'`
+    where       the scope in which the name is unique: `domain 'Default'`
+    remedy      a sentence on how to resolve a collision
+    if_claimed  replaces `remedy` if the resource is another order's, and so is in use
+    if_renamed  a sentence on how to accept a rename in Keystone
+    recreate    a sentence on how to recreate a resource that was deleted in Keystone
     """
 
     named: str
     where: str
     remedy: str = ""
+    if_claimed: str = "Order another name, unless that order is about to be deleted: this order then goes on by itself."
+    if_renamed: str = ""
     recreate: str = ""
 
     @property
@@ -55,6 +59,7 @@ class Probed:
                     manages the resource that the order would adopt
     any_generation  the child is ready once it is Available, even while K-ORC is still applying a later spec
     exact           an update fails if the child has changed since it was read, so that no such change is overwritten
+    retain          whether the resource is to stay when the child is deleted; with None the child stays as it is
     """
 
     child: Body
@@ -67,6 +72,7 @@ class Probed:
     same: Callable[[str, dict[str, Any]], bool] = lambda _name, _resource: False
     any_generation: bool = False
     exact: bool = False
+    retain: bool | None = None
 
     @property
     def probe_deletion(self) -> Write:
@@ -164,11 +170,14 @@ def collision(probed: Probed, probe: Child, seen: Seen) -> ChildState:
     """Reports that the probe has found a resource which the order did not create."""
     wording = probed.wording
     own_id = seen.ids.get(probed.child["kind"])
-    if own_id and own_id != probe.status.id:
-        cause = f"The order's own, {own_id}, is gone from Keystone."
+    exists = f"{wording.subject} exists in {wording.where}"
+    foreign = f"{exists} and this order did not create it. {wording.remedy}"
+    if not own_id:
+        message = f"{foreign} (An earlier order of this name may have left it.)"
+    elif own_id != probe.status.id:
+        message = f"{foreign} The order's own, {own_id}, is gone from Keystone."
     else:
-        cause = "(An earlier order of this name may have left it.)"
-    message = f"{wording.subject} exists in {wording.where} and this order did not create it. {wording.remedy} {cause}"
+        message = f"{exists}. This order has made it, but its K-ORC object was deleted since. {wording.remedy}"
     return ChildState(phase=Phase.COLLISION, message=message, writes=repeat_if_stale(probed.probe, probe, seen))
 
 
@@ -185,6 +194,11 @@ def repeat_if_stale(manifest: Body, probe: Child, seen: Seen) -> tuple[Write, ..
 def has_lost_resource(probe: Child) -> bool:
     """True if the probe had found a resource, and K-ORC has stopped because that was deleted."""
     return bool(probe.status.id) and korc.terminal_error(probe) is not None
+
+
+def reading_claim(namespace: str, lease: str) -> Write:
+    """Returns the request to find out who holds the Lease `lease`, without claiming it."""
+    return Write(act=Act.READ_CLAIM, kind=LEASE, namespace=namespace, name=lease)
 
 
 def claiming(namespace: str, lease: str, label: str) -> Write:

@@ -7,12 +7,24 @@ the plane, because the owner of a target cluster can write an order's status.
 
 from __future__ import annotations
 
+from shlex import quote
+
 from workflows.api.child import Child
 from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
+from workflows.api.kinds import KORC_PROJECT
 from workflows.api.plane_spec import AllowedProject
-from workflows.keystone import adoption
+from workflows.keystone import adoption, answers
 from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef
+
+IMPORTS = "c5c3.io/imports-project"
+"""Label of a KeystoneProject's import: the project's id. The order that has made the project finds its users by it."""
+
+ACCEPT_RENAME = (
+    "To accept the new name instead, delete this order with deletionPolicy: Retain, have the platform team allow the"
+    " project under that name, and order it with existing: true."
+)
 
 
 def is_import(project: Child) -> bool:
@@ -28,6 +40,26 @@ def imported_id(project: Child) -> str:
 def is_retained(project: Child) -> bool:
     """True if the child manages a project that stays in Keystone when the child is deleted."""
     return adoption.is_managed(project) and adoption.is_kept(project)
+
+
+def is_deleted_with(project: Child) -> bool:
+    """True if deleting the child deletes its project in Keystone."""
+    return not adoption.is_kept(project)
+
+
+def importers(project: Child, seen: Seen) -> list[Child]:
+    """Returns the children by which other orders use the project of this managed child."""
+    if project.kind != KORC_PROJECT or not project.status.id:
+        return []
+    return [
+        other
+        for other in seen.of_kind(KORC_PROJECT)
+        if is_import(other)
+        and project.status.id in (imported_id(other), other.status.id)
+        and not other.metadata.name.endswith(answers.PROBE)
+        # An import that is being deleted counts too, because its order has promised that the project stays.
+        and (IMPORTS in other.metadata.labels or not other.deleting)
+    ]
 
 
 def is_reserved(plane: ControlPlane, name: str) -> bool:
@@ -46,3 +78,17 @@ def allowed(plane: ControlPlane, order: OrderRef) -> list[AllowedProject]:
 def allows(plane: ControlPlane, order: OrderRef, project_id: str) -> bool:
     """True if the order's namespace may use the existing project with this id."""
     return any(project.id == project_id for project in allowed(plane, order))
+
+
+def assign_command(order: OrderRef, plane: ControlPlane, name: str, domain_name: str) -> str:
+    """Returns the command with which the platform team allows an existing project for the order's namespace."""
+    place = f"{order.namespace}@{order.cluster}" if order.cluster else order.namespace
+    options = [_option("--project", name)]
+    if domain_name != plane.admin_domain:
+        options.append(_option("--project-domain", domain_name))
+    return f"c5c3-orders plane assign {plane.metadata.name} -n {plane.namespace} {place} {' '.join(options)}"
+
+
+def _option(option: str, value: str) -> str:
+    separator = "=" if value.startswith("-") else " "  # the value would be taken for another option
+    return f"{option}{separator}{quote(value)}"

@@ -16,24 +16,28 @@ from __future__ import annotations
 from dataclasses import replace
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_SERVICE
+from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE
 from workflows.children.state import ChildState, Phase, as_declared
 from workflows.keystone import adoption, korc, legacy, probing, updates, waking
 from workflows.keystone.child import (
     abandon,
     awaits_deletion,
     check_writable,
+    on_delete,
     overdue_refresh,
     retry_latched,
     state_of,
     unlatch,
 )
 from workflows.keystone.probing import Probed
-from workflows.reconcile.decision import Act, write
+from workflows.reconcile.decision import Act, annotate, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import includes
+
+_CLAIMED = "c5c3.io/found-while-claimed"
+"""Annotation of a probe: the resource that it has found was another order's, and may go with that order's claim."""
 
 
 def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
@@ -52,8 +56,9 @@ def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
         or _check_left_by_earlier_order(order, probed, child, seen)
         or legacy.check_shared(probed, child, seen)
         or _check_adopted_foreign(probed, child, seen)
-        or _check_refused_as_duplicate(probed, child, seen)
+        or _check_refused_as_duplicate(probed, child, wanted, seen)
         or _update_if_outdated(probed, child, wanted, seen)
+        or _follow_retention(probed, child, wanted, seen)
         or _retry_if_stopped(probed, child, wanted, seen)
         or updates.if_vanished(probed, child, wanted, seen)
         or updates.while_disabled(probed, child, wanted, seen)
@@ -87,7 +92,7 @@ def _decide_new(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) -> Ch
     obstacle = (
         _check_no_other_manager(probed, seen)
         or awaits_deletion(wanted, probed.marks, seen)
-        or _check_name_is_free(probed, seen)
+        or _check_name_is_free(order, probed, seen)
         or _claim_name(order, probed, seen)
     )
     if obstacle:
@@ -123,7 +128,7 @@ def _check_no_other_manager(probed: Probed, seen: Seen) -> ChildState | None:
     return None
 
 
-def _check_name_is_free(probed: Probed, seen: Seen) -> ChildState | None:
+def _check_name_is_free(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None:
     """Probes Keystone for the name. Returns None if no resource has it, or the order may adopt that resource."""
     if probed.adopt:
         return None
@@ -131,8 +136,35 @@ def _check_name_is_free(probed: Probed, seen: Seen) -> ChildState | None:
         return waiting
     probe = probed.live_probe(seen)
     if korc.read_probe(probe) is korc.Probe.RESOLVED:
-        return probing.collision(probed, probe, seen)
+        return _collision(order, probed, probe, seen)
     return None
+
+
+def _collision(order: OrderRef, probed: Probed, probe: Child, seen: Seen) -> ChildState:
+    """Reports the resource that the probe has found. The claim on its name shows whether it is another order's.
+
+    Such a resource is in use, so the usual remedy does not apply. The probe is repeated as soon as that claim is gone.
+    """
+    collision = probing.collision(probed, probe, seen)
+    reading = probing.reading_claim(probe.metadata.namespace, probed.claim)
+    if probed.claim not in seen.claims and reading.key not in seen.absent:
+        return replace(collision, writes=(reading,))
+
+    was_claimed = _CLAIMED in probe.metadata.annotations
+    if seen.claims.get(probed.claim, order.workflow_id) != order.workflow_id:
+        marking = () if was_claimed else (annotate(probed.probe, _CLAIMED, "true"),)
+        return replace(_claimed_by_another(probed), writes=marking)
+    if was_claimed:
+        return replace(collision, writes=(probed.probe_deletion,))
+    return collision
+
+
+def _claimed_by_another(probed: Probed) -> ChildState:
+    """Reports a collision with another order. That order is not named, because it may be another tenant's."""
+    lease = f"{probed.child['metadata']['namespace']}/{probed.claim}"
+    wording = probed.wording
+    message = f"Another order claims {wording.named} in {wording.where} (Lease {lease}). {wording.if_claimed}"
+    return ChildState(phase=Phase.COLLISION, message=message)
 
 
 def _claim_name(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None:
@@ -141,14 +173,10 @@ def _claim_name(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | Non
     if holder == order.workflow_id:
         return None
 
-    namespace = probed.child["metadata"]["namespace"]
     if holder is not None:
-        message = (
-            f"Another order claims {probed.wording.named} in {probed.wording.where} (Lease {namespace}/{probed.claim})."
-            f" {probed.wording.remedy}"
-        )
-        return ChildState(phase=Phase.COLLISION, message=message)
+        return _claimed_by_another(probed)
 
+    namespace = probed.child["metadata"]["namespace"]
     claim = probing.claiming(namespace, probed.claim, probed.child["kind"].kind.lower())
     if probed.folded_claim:
         claim = legacy.with_folded_claim(claim, probed.folded_claim)
@@ -162,9 +190,12 @@ def _claim_name(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | Non
 def _check_left_by_earlier_order(order: OrderRef, probed: Probed, child: Child, seen: Seen) -> ChildState | None:
     """Refuses a child that an earlier order of this name created for another resource."""
     if former := adoption.other_identity(child, probed.child, seen.ids):
+        effect = (
+            "leaves that resource in Keystone" if probed.retain or adoption.is_kept(child) else "removes that resource"
+        )
         message = (
             f"{mention(probed.child)} was made for {former} by an earlier order of this name, and is not changed into"
-            f" {probed.wording.named}. Delete this order, which removes that resource, and then create it again."
+            f" {probed.wording.named}. Delete this order, which {effect}, and then create it again."
         )
         return ChildState(phase=Phase.REFUSED, message=message)
     if adoption.begun_by_another(child, seen.uid):
@@ -188,7 +219,7 @@ def _check_adopted_foreign(probed: Probed, child: Child, seen: Seen) -> ChildSta
     return ChildState(phase=Phase.COLLISION, message=message, writes=(abandon(child, probed.child),))
 
 
-def _check_refused_as_duplicate(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
+def _check_refused_as_duplicate(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
     """Handles a child for which Keystone has answered 409, because another resource took the name after the probe.
 
     With `adopt`, a child that has an id is created again, to adopt that resource. Any other child is deleted if the
@@ -200,7 +231,34 @@ def _check_refused_as_duplicate(probed: Probed, child: Child, seen: Seen) -> Chi
         # K-ORC adopts only for a child without an id.
         message = f"{mention(probed.child)} is created again, to adopt {probed.wording.named}."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, probed.child),), child=child)
-    return _delete_if_name_is_taken(probed, child, seen) or retry_latched(child, seen)
+    return (
+        _find_restored_project(probed, child, wanted, seen)
+        or _delete_if_name_is_taken(probed, child, seen)
+        or retry_latched(child, seen)
+    )
+
+
+def _find_restored_project(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    """Lets a restored child find its project, whose tags have changed. Returns None if the project is not the order's.
+
+    K-ORC searches by all the child's tags, and then tries to create the project. The order's tag alone decides here.
+    """
+    if child.kind != KORC_PROJECT or not adoption.order_tags(child):
+        return None
+    obstacle = probing.check_name(probed, child, seen)
+    if obstacle is not None and obstacle.phase is not Phase.COLLISION:
+        return obstacle
+    probe = probed.live_probe(seen)
+    if not probe.status.id:
+        return None
+    is_foreign = adoption.order_tags(child).isdisjoint(probe.status.resource.get("tags") or ())
+    if is_foreign and korc.up_to_date(probe):  # K-ORC reports the id before the tags
+        return None
+    return (
+        updates.check_unchanged(probed, child, wanted, seen)
+        or updates.check_import_is_recent(probed, seen)
+        or retry_latched(child, seen)
+    )
 
 
 def _delete_if_name_is_taken(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
@@ -229,6 +287,17 @@ def _update_if_outdated(probed: Probed, child: Child, wanted: Body, seen: Seen) 
     if includes(child.spec, wanted["spec"]):
         return update  # only the metadata changes, which does not wake K-ORC
     return _check_wake_up(probed, child, wanted, seen) or update
+
+
+def _follow_retention(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    """Sets whether the resource outlives the child, once that is safe."""
+    if probed.retain is None or probed.retain == adoption.is_kept(child):
+        return None
+    message = f"{mention(probed.child)} has yet to get the order's deletion policy."
+    change = ChildState(
+        phase=Phase.WAITING, message=message, writes=(on_delete(child, retain=probed.retain),), child=child
+    )
+    return _check_wake_up(probed, child, wanted, seen) or change
 
 
 def _retry_if_stopped(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:

@@ -3,13 +3,14 @@
 K-ORC deletes by name if it has no id. So a managed child without an id is probed first, and is detached if the resource
 of its name may be foreign. K-ORC takes any 404 for a finished deletion, so one proof that Keystone answers precedes the
 deletions that are due together (`answers`). `revocation` proves that a role or a credential is gone, and
-`shared_service` keeps a service that others use. Without the plane no probe is possible, so a service and the children
-without an id are detached.
+`shared_service` keeps a service that others use. A project that another order imports is detached too. Without the
+plane no probe is possible, so a service and the children without an id are detached.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from workflows.api.child import Child
@@ -18,7 +19,17 @@ from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_GROUP, KORC_KE
 from workflows.api.meta import find
 from workflows.children.controller import Controller, Pending, Sweep
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, answers, inherited_role, korc, legacy, revocation, shared_service, waking
+from workflows.keystone import (
+    adoption,
+    answers,
+    inherited_role,
+    korc,
+    legacy,
+    projects,
+    revocation,
+    shared_service,
+    waking,
+)
 from workflows.keystone.child import detach, detach_without_login, switch_login, unlatch
 from workflows.keystone.probing import Probed, Wording, check_name
 from workflows.reconcile.decision import Act, Write, patch, write
@@ -56,6 +67,7 @@ class _Korc(Controller):
         """Returns READY if the child may be deleted now, or else the first obstacle with its writes."""
         return (
             _check_adopted_foreign(child, sweep)
+            or _check_imported(child, sweep)
             or _check_finalizers(child, sweep)
             or _check_child_without_id(child, sweep)
             or _await_keystone(child, sweep)
@@ -68,6 +80,8 @@ class _Korc(Controller):
         writes: list[Write] = []
         if _would_delete_foreign(child, sweep.seen):
             writes.append(detach(child))
+        elif imported := _check_imported(child, sweep):
+            writes += imported.writes
         if sweep.plane is not None:
             writes += _with_working_login(child, sweep, sweep.plane)
         # A restore's finalizers are removed only if no deletion in Keystone has to be waited for.
@@ -129,6 +143,32 @@ def _check_adopted_foreign(child: Child, sweep: Sweep) -> ChildState | None:
         return None
     message = f"It has adopted a foreign resource in Keystone, {child.status.id}, which is left alone."
     return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(child),))
+
+
+def _check_imported(child: Child, sweep: Sweep) -> ChildState | None:
+    """Detaches a project that another order imports, so that it stays. Returns None for any other child."""
+    importers = [] if adoption.is_kept(child) else projects.importers(child, sweep.seen)
+    if not importers:
+        return None
+    writes = spare(child, sweep.plane, f"{mention(reference_to(importers[0]))} imports it")
+    return ChildState(phase=Phase.WAITING, message="Another order uses its project, which stays.", writes=writes)
+
+
+def spare(project: Child, plane: ControlPlane | None, cause: str) -> tuple[Write, ...]:
+    """Returns the writes that detach a project during a removal. K-ORC sends no update for them, so a rename stays.
+
+    Without the plane, the child is also deleted and gets its login back, which could not be looked up later.
+    """
+    log = f"project {adoption.name_of(project)!r} ({project.status.id}) stays in Keystone, because {cause}"
+    if project.deleting:
+        return (replace(detach(project), act=Act.PATCH, log=log),)
+    # The patch is not bound to a version, because a removal without the plane has no later attempt.
+    detaching = replace(detach_without_login(project, log), act=Act.PATCH)
+    if plane is not None:
+        return (detaching,)
+    body = reference_to(project)
+    login = patch(body, {"spec": {"cloudCredentialsRef": project.spec["cloudCredentialsRef"]}})
+    return detaching, write(Act.DELETE, body), login
 
 
 def _check_finalizers(child: Child, sweep: Sweep) -> ChildState | None:

@@ -1,8 +1,9 @@
 """Guards the writes to a managed child whose resource exists, so that none undoes an administrator's change.
 
 A write wakes K-ORC, which then makes the resource match the whole spec, and in some versions searches by name again if
-the resource is gone. So the write follows an import by the child's id. It carries `enabled` as imported, and a resource
-that was renamed or is not found is not written.
+the resource is gone. So the write follows an import by the child's id. It carries `enabled` as imported, and so
+it does a project's tags and a description that the order lacks. A resource that was renamed or is not found is not
+written.
 
 Each `check_` function returns the state that stands in the way of the write, or None.
 """
@@ -17,8 +18,8 @@ from workflows.keystone import adoption, answers, korc, probing
 from workflows.keystone.child import state_of, unlatch
 from workflows.keystone.manifests import with_enabled
 from workflows.keystone.probing import Probed
-from workflows.reconcile.decision import Act, write
-from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.decision import Act, patch, write
+from workflows.reconcile.observed import Body, Seen, mention, reference_to
 
 _COMPARED_FIELDS = ("type", "interface", "url")
 
@@ -47,7 +48,7 @@ def check_before_write(
 def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
     """Compares the resource that the probe has found with the child, and returns None if they agree.
 
-    A changed name or field is returned as an obstacle. A changed `enabled` is accepted, by a write to the child.
+    A changed name or field is returned as an obstacle. What `_copy_to_child` copies is accepted instead.
     """
     probe = probed.live_probe(seen)
     if not korc.up_to_date(probe):
@@ -62,7 +63,7 @@ def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> C
             return _read_again(probed)  # the probe may have the value that the order itself has replaced since
         return _repeating_probe(probed, seen, _changed(probed, probe, field))
 
-    return _copy_enabled_to_child(probed, child, wanted, seen)
+    return _copy_to_child(probed, child, wanted, seen)
 
 
 def check_import_is_recent(probed: Probed, seen: Seen) -> ChildState | None:
@@ -154,23 +155,34 @@ def _check_exists(probed: Probed, child: Child, seen: Seen) -> ChildState | None
     return _repeating_probe(probed, seen, ChildState(phase=Phase.FAILED, message=message))
 
 
-def _copy_enabled_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
-    """Copies `enabled` from Keystone to the child's spec. Returns None if the two agree.
+def _copy_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    """Copies `enabled`, and a project's tags and description, from Keystone to the child. Returns None if they agree.
 
-    Otherwise the next write would make K-ORC undo it when an administrator has disabled or enabled the resource.
+    Otherwise the next write would make K-ORC undo an administrator's change. For the same reason, one write has all.
     """
     probe = probed.live_probe(seen)
-    enabled_in_keystone = probe.status.resource.get("enabled") is True
-    enabled_in_child = not adoption.declares_disabled(child)
-    if enabled_in_keystone == enabled_in_child:
-        return None
-    if enabled_in_keystone and not korc.idle(child):
-        return None  # a person has disabled the child, and K-ORC has yet to send that
-    if enabled_in_keystone and _predates_last_write(probe, child):
+    change = adoption.changed_by_hand(child, probe)
+    if "description" in probed.child["spec"]["resource"]:
+        change.pop("description", None)  # the order's own description counts
+
+    enabled = probe.status.resource.get("enabled") is True
+    differs = enabled == adoption.declares_disabled(child)
+    if differs and enabled and not korc.idle(child):
+        differs = False  # a person has disabled the child, and K-ORC has yet to send that
+    if differs and enabled and _predates_last_write(probe, child):
         return _read_again(probed)  # K-ORC may have disabled the resource since
+    if not differs and not change:
+        return None
     if outdated := check_import_is_recent(probed, seen):
         return outdated
-    return applying(probed, child, with_enabled(wanted, enabled=enabled_in_keystone))
+    if not change:
+        return applying(probed, child, with_enabled(wanted, enabled=enabled))
+
+    if differs:
+        change["enabled"] = enabled
+    copy = patch(reference_to(child), {"spec": {"resource": change}})
+    message = f"{mention(wanted)} has yet to get the tags and the description that the project has in Keystone."
+    return ChildState(phase=Phase.WAITING, message=message, writes=(copy,), child=child)
 
 
 def _field_changed_by_hand(child: Child, wanted: Body, probe: Child) -> str:
@@ -211,7 +223,7 @@ def _renamed(probed: Probed, probe: Child, name: str) -> ChildState:
         f"{probed.wording.subject} ({probe.status.id}) was renamed to {name!r} in Keystone. It is not written,"
         " because K-ORC would undo that. The order goes on once it has its name again."
     )
-    return ChildState(phase=Phase.FAILED, message=message)
+    return ChildState(phase=Phase.FAILED, message=f"{message} {probed.wording.if_renamed}".strip())
 
 
 def _changed(probed: Probed, probe: Child, field: str) -> ChildState:

@@ -1,67 +1,115 @@
 """Decides on a KeystoneProject's condition and next writes, as a pure function of its observed children.
 
-`decide` is called again after every write, until it returns no more writes.
+`decide` is called again after every write, until it returns no more writes. It handles a project that the order makes,
+and leaves one with `existing: true` to `workflows.keystoneproject.existing`.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
 
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_PROJECT
-from workflows.api.orders.keystoneproject import KeystoneProjectStatus
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
+from workflows.api.plane_spec import AllowedProject
 from workflows.children.manifests import Manifests
 from workflows.keystone import probing, projects, provisioning
-from workflows.keystone.child import blocked, reasons_by_phase
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystone.child import on_delete
+from workflows.keystoneproject import existing, manifests, reasons
+from workflows.keystoneproject.condition import blocked
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen
+from workflows.reconcile.observed import Seen, mention, reference_to
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
-_REASONS = reasons_by_phase(
-    error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
-)
+_RETAINS = {"Retain": True, "Delete": False}
+"""Whether each `deletionPolicy` keeps the project. Without a policy, the child stays as it is."""
 
 
-def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:
-    """Returns the order's condition, status and next writes. `name` is the project's name in Keystone."""
+def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, seen: Seen) -> Decision:
+    """Returns the order's condition, status and next writes."""
     children = Manifests(manifests.marks(order), plane)
-    live = children.own(KORC_PROJECT, "project", seen)
+    live = manifests.live(children, seen)
+    decision = _decide(order, spec, children, live, seen)
+    if live is not None and live.deleting and spec.keeps_project and projects.is_deleted_with(live):
+        # Somebody else has deleted the child. K-ORC no longer updates the project, so the write needs no import.
+        return replace(decision, writes=(on_delete(live, retain=True), *decision.writes))
+    return decision
+
+
+def _decide(
+    order: OrderRef, spec: KeystoneProjectSpec, children: Manifests, live: Child | None, seen: Seen
+) -> Decision:
+    plane = children.plane
+    name = spec.effective_name(order.name)
     if projects.is_reserved(plane, name):
-        return Decision(verdict=_reserved_verdict(plane, name, is_own=live is not None))
-    state = provisioning.decide_probed(order, _project(children, name), seen)
+        would_be_deleted = live is not None and projects.is_deleted_with(live) and not spec.keeps_project
+        return Decision(verdict=_reserved_verdict(plane, name, would_be_deleted=would_be_deleted))
+    if spec.existing:
+        named = AllowedProject(name=name, domain_name=spec.effective_domain(plane.admin_domain))
+        return existing.decide(order, named, children, seen)
+    if live is not None and projects.is_import(live):
+        return Decision(verdict=_imported_verdict(live))
+
+    state = provisioning.decide_probed(order, _project(order, spec, children), seen)
     if not state.ready or live is None:
-        return replace(blocked(reasons.PROJECT_READY, plane, state, _REASONS), writes=state.writes)
-    message = f"Project {name!r} exists in domain {plane.admin_domain!r}."
+        note = f" {_fate(spec, live)}" if live is not None and spec.deletion_policy else ""
+        return blocked(plane, state, note)
+    message = f"Project {name!r} exists in domain {plane.admin_domain!r}. {_fate(spec, live)}"
     verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
     status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
     return Decision(verdict=verdict, writes=state.writes, fields=status.model_dump(by_alias=True))
 
 
-def _project(children: Manifests, name: str) -> probing.Probed:
+def _fate(spec: KeystoneProjectSpec, live: Child) -> str:
+    """Returns the sentence that says whether the project outlives the order."""
+    if projects.is_retained(live) and spec.deletion_policy != "Delete":
+        return "It stays when this order is deleted."
+    if spec.keeps_project:
+        return "The project is not marked as retained yet, but deleting this order leaves it in Keystone."
+    return "It is deleted with this order."
+
+
+def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.Probed:
     """Describes the Project, the probe that searches for its name first, and the claim on that name."""
+    plane = children.plane
+    name = spec.effective_name(order.name)
+    remedy = (
+        "It is never taken over. For a new project, order another projectName. To use that project, set existing: true,"
+        f" and have the platform team run `{projects.assign_command(order, plane, name, plane.admin_domain)}`."
+    )
     return probing.Probed(
-        child=manifests.project(children, name),
+        child=manifests.project(children, name, spec.description),
         probe=manifests.probe(children, name),
-        claim=manifests.claim(children.plane, name),
+        claim=manifests.claim(plane, name),
         marks=children.marks,
         wording=probing.Wording(
             named=f"project {name!r}",
-            where=f"domain {children.plane.admin_domain!r}",
-            remedy="It is never taken over: order under another projectName, or delete that project in Keystone if"
-            " it is not needed.",
+            where=f"domain {plane.admin_domain!r}",
+            remedy=remedy,
+            if_claimed=remedy,
+            if_renamed=projects.ACCEPT_RENAME,
             recreate="Delete this order and create it again.",
         ),
+        retain=_RETAINS.get(spec.deletion_policy),
     )
 
 
-def _reserved_verdict(plane: ControlPlane, name: str, *, is_own: bool) -> Verdict:
+def _imported_verdict(live: Child) -> Verdict:
+    message = (
+        f"This order uses the existing project {projects.imported_id(live)} ({mention(reference_to(live))}), but its"
+        " spec lacks existing: true. Set that field again, with domainName if the project is in another domain. For a"
+        " new project, delete this order, which leaves the existing project alone, and create it again."
+    )
+    return not_ready(reasons.PROJECT_READY, reasons.ERROR, message, REFRESH_SECONDS)
+
+
+def _reserved_verdict(plane: ControlPlane, name: str, *, would_be_deleted: bool) -> Verdict:
     remedy = "delete this order and create one with another projectName."
-    if is_own:  # the project has become the plane's admin project since
+    if would_be_deleted:  # the project has become the plane's admin project since
         remedy = (
-            "this order has made the project, and deleting the order would delete it: give the plane's"
-            " spec.korc.adminCredential another projectName first."
+            "this order has made the project, and deleting the order would delete it: set deletionPolicy: Retain, or"
+            " give the plane's spec.korc.adminCredential another projectName first."
         )
     message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
     return not_ready(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS)

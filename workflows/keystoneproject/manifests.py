@@ -7,27 +7,60 @@ from __future__ import annotations
 
 from functools import partial
 
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_PROJECT
+from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.children.manifests import Manifests, plain_marks
+from workflows.declaration.kind import own_claim
+from workflows.keystone import projects
+from workflows.keystone.answers import importing
 from workflows.keystone.manifests import imported, managed
 from workflows.reconcile.naming import claim_name
-from workflows.reconcile.observed import Body
+from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen
 
 marks = partial(plain_marks, "project")
 
+PROJECT = "project"
+PROBE = "project-probe"
+DOMAIN = "domain"
 
-def project(children: Manifests, name: str) -> Body:
-    """Returns the managed K-ORC Project. A KeystoneRoleAssignment names it as its projectRef."""
-    return managed(children, KORC_PROJECT, "project", {"name": name, "domainRef": children.plane.domain_handle})
+
+def live(children: Manifests, seen: Seen) -> Child | None:
+    """Returns the order's K-ORC Project, managed or imported. A KeystoneRoleAssignment names it as its projectRef."""
+    return children.own(KORC_PROJECT, PROJECT, seen)
+
+
+def project(children: Manifests, name: str, description: str = "") -> Body:
+    """Returns the managed K-ORC Project. It never has `onDelete`, which an earlier release would drop again."""
+    resource = {"name": name, "domainRef": children.plane.domain_handle}
+    if description:
+        resource["description"] = description
+    return managed(children, KORC_PROJECT, PROJECT, resource)
 
 
 def probe(children: Manifests, name: str) -> Body:
     """Returns the import that checks whether the project exists already."""
-    return imported(children, KORC_PROJECT, "project-probe", {"name": name, "domainRef": children.plane.domain_handle})
+    return imported(children, KORC_PROJECT, PROBE, {"name": name, "domainRef": children.plane.domain_handle})
+
+
+def imported_project(children: Manifests, project_id: str) -> Body:
+    """Returns the K-ORC Project that uses an existing project."""
+    body = children.child(KORC_PROJECT, PROJECT)
+    body["metadata"]["labels"][projects.IMPORTS] = project_id
+    return importing(body, children.plane.cred_ref, {"id": project_id})
+
+
+def probe_by_id(children: Manifests, project_id: str) -> Body:
+    """Returns the import that reads an existing project before the order uses it."""
+    return importing(children.child(KORC_PROJECT, PROBE), children.plane.cred_ref, {"id": project_id})
+
+
+def domain(children: Manifests, name: str) -> Body:
+    """Returns the import of an existing project's domain."""
+    return imported(children, KORC_DOMAIN, DOMAIN, {"name": name})
 
 
 def claim(plane: ControlPlane, name: str) -> str:
@@ -35,8 +68,10 @@ def claim(plane: ControlPlane, name: str) -> str:
     return claim_name(plane.key, "Project", plane.admin_domain, name)
 
 
-def reported_claim(_ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None) -> str:
+def reported_claim(ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None) -> str:
     """Returns the name of the Lease that claims the project in the order's status, if the status has one."""
+    if order.spec.get("existing"):
+        return own_claim(ref, order)  # it claims no project, and the Lease only records its cluster
     status = KeystoneProjectStatus.model_validate(order.status)
     if not status.project_id:
         return ""

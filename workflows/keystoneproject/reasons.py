@@ -8,6 +8,7 @@ PROJECT_READY = "ProjectReady"
 
 PROVISIONED = "ProjectProvisioned"
 COLLISION = "ProjectCollision"
+NOT_ALLOWED = "ProjectNotAllowed"
 PROBING = child.PROBING
 WAITING = "WaitingForProject"
 FAILED = "ProjectFailed"

@@ -31,10 +31,12 @@ class ProjectScope:
     """The project that the delivered login names.
 
     project  its name in Keystone; None for an unscoped login
+    domain   the name of its domain, which may be another than the user's
     refused  the False condition while the user cannot log in to the project in the spec
     """
 
     project: str | None = None
+    domain: str = ""
     refused: Verdict | None = None
 
 
@@ -50,8 +52,9 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
     # A project that is only waiting stays in the login, so that a short outage does not change the Secret.
     project_status = references["project"][0].get("status") or {}
     project = project_status.get("projectName")
+    domain = project_status.get("domainName") or ""
     if refused:
-        return ProjectScope(project, refused)
+        return ProjectScope(project, domain, refused)
 
     roles = [role for role in references["role"] if role["spec"].get("userRef", {}).get("name") == inputs.ref.name]
     if not membership.granted(roles):
@@ -59,5 +62,5 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of this user on"
             f" KeystoneProject {name!r}, which spec.secret.projectRef names. Order a role, or remove that field."
         )
-        return ProjectScope(project, not_ready(DELIVERY_READY, membership.NO_ROLE, message, REFRESH_SECONDS))
-    return ProjectScope(project, membership.check_withdrawn(DELIVERY_READY, roles))
+        return ProjectScope(project, domain, not_ready(DELIVERY_READY, membership.NO_ROLE, message, REFRESH_SECONDS))
+    return ProjectScope(project, domain, membership.check_withdrawn(DELIVERY_READY, roles))

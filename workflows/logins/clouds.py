@@ -47,14 +47,19 @@ class Cloud:
         )
 
 
-def password_login(cloud: Cloud, user: str, domain: str, password: str, project: str | None = None) -> dict[str, str]:
-    """Returns the Secret's values for a login with a password. Without a project, it gets an unscoped token."""
+def password_login(
+    cloud: Cloud, user: str, domain: str, password: str, project: str | None = None, project_domain: str = ""
+) -> dict[str, str]:
+    """Returns the Secret's values for a login with a password. Without a project, it gets an unscoped token.
+
+    project_domain  the project's domain, if it is not the user's
+    """
     auth = {
         "username": user,
         "password": password,
         "project_name": project,
         "user_domain_name": domain,
-        "project_domain_name": None if project is None else domain,
+        "project_domain_name": None if project is None else project_domain or domain,
     }
     return login(cloud, {key: value for key, value in auth.items() if value is not None})
 

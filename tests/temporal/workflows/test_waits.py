@@ -15,6 +15,7 @@ from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
 from workflows.api.kinds import CONTROL_PLANE
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.keystoneproject.decide import decide
 from workflows.reconcile import payloads
 from workflows.reconcile.decision import Decision
@@ -195,7 +196,8 @@ async def test_day_old_error_is_retried_every_half_hour_until_the_order_is_edite
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
 async def test_reserved_name_is_polled_every_ten_minutes(serve: Serve, cluster: str) -> None:
     world = FakeWorld("reserved", cluster=cluster)
-    world.find = decide(world.ref, "service-Nova", things.plane(), Seen(now=things.NOW))
+    spec = KeystoneProjectSpec(control_plane_ref={"name": "cp"}, project_name="service-Nova")
+    world.find = decide(world.ref, spec, things.plane(), Seen(now=things.NOW))
     async with serve(world) as flow:
         await flow.send_signal()
         for times in (1, 2, 3):

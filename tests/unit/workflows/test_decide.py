@@ -27,7 +27,8 @@ from tests.support.things import (
 )
 from tests.unit.workflows.proofs import once_proved
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_PROJECT
+from workflows.api.kinds import KORC_PROJECT, LEASE
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.children.removal import Removing, decide_removal
 from workflows.keystone.declared import PROJECTS
 from workflows.keystone.korc import UNLATCHED_AT
@@ -62,7 +63,10 @@ def ask(
     """`known` is the id in the order's status."""
     where = plane(external=external, **admin)
     claims = {} if claimed_by is None else {manifests.claim(where, name): claimed_by}
-    return decide(ORDER, name, where, replace(seen(project, probe, claims), ids={KORC_PROJECT: known}))
+    spec = KeystoneProjectSpec(control_plane_ref={"name": "cp"}, project_name=name)
+    unclaimed = frozenset() if claims else frozenset({Key(LEASE, where.namespace, manifests.claim(where, name))})
+    observed = replace(seen(project, probe, claims), ids={KORC_PROJECT: known}, absent=unclaimed)
+    return decide(ORDER, spec, where, observed)
 
 
 def seen(project: Child | None, probe: Child | None, claims: dict[str, str] | None = None) -> Seen:

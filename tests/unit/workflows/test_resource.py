@@ -25,6 +25,7 @@ from tests.unit.workflows.proofs import once_proved
 from tests.unit.workflows.services.orders import DONE, NOTHING_SWEPT, Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, SECRET
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.api.orders.keystoneservice import AccountStatus
 from workflows.children.removal import decide_removal
 from workflows.keystone.adoption import KEYSTONE_ID
@@ -69,7 +70,8 @@ def seen(*there: Child, known: str = "") -> Seen:
 
 
 def decided(*there: Child, known: str = "") -> Decision:
-    return decide(ORDER, "billing", PLANE, seen(*there, known=known))
+    spec = KeystoneProjectSpec(control_plane_ref={"name": "cp"}, project_name="billing")
+    return decide(ORDER, spec, PLANE, seen(*there, known=known))
 
 
 def acts(decision: Any) -> list[tuple[Act, str]]:
@@ -92,7 +94,9 @@ def test_existing_project_keeps_its_stored_tags(tag: str | None) -> None:
     assert decided(there, known="p-1").writes == ()
     older = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1", name="older")
     (probe,) = decided(older, known="p-1").writes
-    (update,) = decided(older, korc(AVAILABLE, body=probe.body, id_="p-1"), known="p-1").writes
+    found = korc(AVAILABLE, body=probe.body, id_="p-1")
+    found.status.resource["tags"] = [tag] if tag else []
+    (update,) = decided(older, found, known="p-1").writes
     assert update.body["spec"]["resource"].get("tags") == ([tag] if tag else None)
 
 

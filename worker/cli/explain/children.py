@@ -21,6 +21,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import (
     EXTERNAL_SECRET,
     KORC_GROUP,
+    KORC_PROJECT,
     LEASE,
     SECRET,
     VAULT_DYNAMIC_SECRET,
@@ -30,7 +31,7 @@ from workflows.api.meta import Meta, Model, find
 from workflows.children.declared import Beside
 from workflows.declaration.kind import OrderKind
 from workflows.delivery.secret import delivered_name
-from workflows.keystone import korc
+from workflows.keystone import korc, projects
 from workflows.keystone.resync import record
 from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.reconcile.observed import child_of
@@ -149,7 +150,7 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
             return "failed", error
         if (finding := record.finding_of(child)) is not None:
             return "failed", f"{finding.reason} since {rfc3339(finding.since)}"
-        return ("ready", "") if korc.up_to_date(child) else ("waiting", korc.latest_message(child))
+        return ("ready", _fate(child)) if korc.up_to_date(child) else ("waiting", korc.latest_message(child))
     ready = find(child.status.conditions, "Ready")
     if ready is None:
         if not kind.group or kind == VAULT_DYNAMIC_SECRET:
@@ -158,3 +159,12 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     if ready.status == "True":
         return "ready", ""
     return "waiting", ready.message or ready.reason
+
+
+def _fate(child: Child) -> str:
+    """Returns a remark on a project that outlives its order, and an empty string for any other child."""
+    if projects.IMPORTS in child.metadata.labels:
+        return "an existing project: never changed or deleted"
+    if child.kind == KORC_PROJECT and projects.is_retained(child):
+        return "retained: it stays when the order is deleted"
+    return ""

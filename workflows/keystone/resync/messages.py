@@ -7,7 +7,7 @@ from shlex import quote
 
 from workflows.api import kinds
 from workflows.api.child import Child
-from workflows.keystone import adoption, korc
+from workflows.keystone import adoption, korc, projects
 from workflows.keystone.resync import record
 from workflows.keystone.resync.record import RecordedFinding
 from workflows.reconcile.order import OrderRef
@@ -33,6 +33,8 @@ def describe(
             sentences.append(_changed(child, finding, region))
         elif not _went_with_another(child, gone, account_is_gone=account_is_gone):
             sentences.append(_missing(order, child, by_name))
+    if order.kind == kinds.KEYSTONE_PROJECT.kind and any(finding.changed for _, finding in findings):
+        sentences.append(projects.ACCEPT_RENAME)
     return " ".join(sentences)
 
 
@@ -63,6 +65,10 @@ def _missing(order: OrderRef, child: Child, by_name: Mapping[str, Child]) -> str
         return f"{deleted} The order makes it again after the platform team has run `{_deletion(child)}`."
     if child.kind in (kinds.KORC_ROLE, kinds.KORC_KEYSTONE_GROUP):
         return f"{deleted} Once one of that name exists again, the platform team runs `{_deletion(child)}`."
+    if child.kind == kinds.KORC_DOMAIN:
+        return f"{_named(child)} was renamed or deleted in Keystone."
+    if projects.IMPORTS in child.metadata.labels:
+        return f"{deleted} For another project, the platform team allows its id. {_ORDER_AGAIN}"
     if "import" in child.spec:
         return f"{deleted} Once one of that name exists again, delete this order and create it again."
     return f"{deleted} {_ORDER_AGAIN}"

@@ -10,7 +10,7 @@ from datetime import datetime
 from pydantic import AwareDatetime, Field, ValidationError
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE, KORC_USER
+from workflows.api.kinds import KORC_DOMAIN, KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE, KORC_USER
 from workflows.api.meta import Model
 from workflows.keystone import findings, korc
 from workflows.keystone.endpoints import region_of
@@ -21,6 +21,7 @@ FINDING = "c5c3.io/keystone-finding"
 """Annotation of a child: its `RecordedFinding`, as JSON."""
 
 _COMPARED = {
+    KORC_DOMAIN: ("name",),
     KORC_PROJECT: ("name",),
     KORC_USER: ("name",),
     KORC_SERVICE: ("name", "type"),

@@ -8,7 +8,7 @@ from tests.support.registration import registration
 from tests.support.things import NOW, SUCCESS, condition, korc
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import EXTERNAL_SECRET, KORC_REGION, KORC_ROLE, KORC_ROLE_ASSIGNMENT, Kind
+from workflows.api.kinds import EXTERNAL_SECRET, KORC_REGION, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase
 from workflows.keystoneservice.delivery import consumer_name
@@ -27,6 +27,7 @@ class Live:
         self.reg: ServiceOrder = registration(over=over)
         self.children: dict[Key, Child] = {}
         self.claims: dict[str, str] = {}
+        self.unclaimed: set[str] = set()
         self.unserved: frozenset[Kind] = frozenset({KORC_REGION})
         self.ids: dict[Kind, str] = {}
 
@@ -66,9 +67,10 @@ class Live:
     @property
     def seen(self) -> Seen:
         fetch = Key(EXTERNAL_SECRET, self.reg.ref.namespace, consumer_name(self.reg.ref))
+        leases = {Key(LEASE, "openstack", name) for name in self.unclaimed}
         return Seen(
             children=dict(self.children),
-            absent=frozenset({fetch} - self.children.keys()),
+            absent=frozenset({fetch, *leases} - self.children.keys()),
             claims=dict(self.claims),
             unserved=self.unserved,
             ids=self.ids,

@@ -231,6 +231,7 @@ def test_existing_project_is_a_collision_that_suggests_referencing_it(
     live.put(manifests.project_probe(live.reg, CREATED), *conditions)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
+    live.unclaimed.add(manifests.project_claim(live.reg, CREATED))
     message = says(decided(live), "ServiceAccountCollision")
     assert "project.create to false" in message
     assert "adopt" not in message
@@ -306,6 +307,7 @@ def test_existing_user_is_a_collision_that_suggests_adopt_or_removal() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     live.put(manifests.user_probe(live.reg, CREATED), *DONE)
+    live.unclaimed.add(manifests.user_claim(live.reg, CREATED))
     message = says(decided(live), "ServiceAccountCollision")
     assert "spec.account.adopt" in message
     assert "remove the block" in message

@@ -68,6 +68,7 @@ def test_probe_failure_on_an_external_plane_gets_a_specific_reason() -> None:
 def test_existing_service_is_a_collision_that_names_both_remedies(conditions: tuple[dict[str, Any], ...]) -> None:
     live = Live()
     live.put(manifests.entry(live.reg, TWO).probe, *conditions)
+    live.unclaimed.add(manifests.entry(live.reg, TWO).claim)
     message = says(decided(live), "ServiceCollision")
     for part in ("'images'", "'image'", "spec.catalog.adopt", "serviceName"):
         assert part in message

@@ -1,0 +1,241 @@
+"""A retained project outlives its order, and no write erases what an administrator has set on a project."""
+
+import pytest
+
+from activities.clients.errors import ClusterError
+from tests.support.stories.known import in_memory
+from tests.support.stories.projects import Projects
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import Tenants, reported
+from workflows.api.kinds import KORC_PROJECT, LEASE
+
+project_test = in_memory(Projects)
+BY_HAND = {"tags": ["billing"], "description": "Cost centre 7"}
+
+
+async def served(story, **spec):
+    """Returns the id of the project that the order `one` has made."""
+    await story.order(story.ref("one"), projectName="atlas", **spec)
+    await story.turns(8, 1)
+    assert ready(await story.find("one")), await reported(story, story.ref("one"))
+    return (await story.find("one"))["status"]["projectID"]
+
+
+async def removed(story, name="one"):
+    await story.delete(name)
+    await story.turns(10, 1)
+    assert await story.find(name) is None
+
+
+async def message(story, name="one"):
+    return (await story.world.conditions(story.ref(name)))["ProjectReady"]["message"]
+
+
+def set_by_hand(story, id_, **more):
+    fields = story.keystone.rows[id_].fields
+    fields |= {**BY_HAND, "tags": sorted([*fields["tags"], "billing"]), **more}
+    return dict(fields)
+
+
+@project_test
+async def test_retained_project_stays_and_no_later_order_takes_it_back(story):
+    id_ = await served(story, deletionPolicy="Retain")
+    assert "It stays when this order is deleted." in await message(story)
+    await removed(story)
+    assert id_ in story.keystone.rows
+    assert not (await story.admin.list(LEASE, story.plane))["items"]
+
+    await story.retains("one")
+    await story.turns(6, 1)
+    reason, text = await reported(story, story.ref("one"))
+    assert reason == "ProjectCollision"
+    assert "`c5c3-orders plane assign cp -n openstack team-a --project atlas`" in text
+    assert "delete" not in text
+
+
+@project_test
+async def test_project_stays_retained_when_the_field_is_dropped_and_the_child_is_applied_again(story):
+    id_ = await served(story, deletionPolicy="Retain")
+    await story.is_pruned("one")
+    await story.cloud_is_renamed()
+    await story.turns(8, 1)
+    assert (await story.child("one"))["spec"]["cloudCredentialsRef"]["cloudName"] == "root"
+    assert "It stays" in await message(story)
+    await removed(story)
+    assert id_ in story.keystone.rows
+
+
+@pytest.mark.parametrize("turns", [0, 8])
+@project_test
+async def test_explicit_delete_takes_retain_back_also_just_before_the_deletion(story, turns):
+    id_ = await served(story, deletionPolicy="Retain")
+    await story.takes_retain_back("one")
+    await story.turns(turns, 1)
+    await removed(story)
+    assert id_ not in story.keystone.rows
+
+
+@pytest.mark.parametrize("spec", [{"deletionPolicy": "Retain"}, {"existing": True}])
+@pytest.mark.parametrize("obstacle", ["just edited", "renamed", "frozen", "no plane"])
+@project_test
+async def test_deletion_reads_the_spec_and_leaves_the_project_unchanged(story, spec, obstacle):
+    id_ = await served(story)
+    before = set_by_hand(story, id_, name="maps" if obstacle == "renamed" else "atlas", enabled=False)
+    if obstacle == "frozen":
+        await story.world.assign()
+    if obstacle == "no plane":
+        await story.world.delete_plane()
+    await story.edit(story.ref("one"), **spec)
+    await story.turns(0 if obstacle == "just edited" else 6, 1)
+    await removed(story)
+    assert story.keystone.rows[id_].fields == before
+    assert await story.child("one") is None
+
+
+@project_test
+async def test_child_is_not_deleted_without_the_plane_if_it_cannot_be_detached(story):
+    id_ = await served(story)
+    await story.world.delete_plane()
+    await story.retains("one")
+
+    send = story.admin._request
+
+    async def refuse_detaching(method, kind, *args, **options):
+        if "managedOptions" in (options.get("body") or {}).get("spec", {}):
+            raise ClusterError("patching", 403, "Forbidden", "a policy")
+        return await send(method, kind, *args, **options)
+
+    story.admin._request = refuse_detaching
+    await removed(story)
+    assert "deletionTimestamp" not in (await story.child("one"))["metadata"]
+    assert id_ in story.keystone.rows
+
+
+@project_test
+async def test_renamed_project_is_not_marked_as_retained_and_the_order_says_so(story):
+    id_ = await served(story)
+    story.keystone.rows[id_].fields["name"] = "maps"
+    await story.retains("one")
+    await story.turns(6, 1)
+    reason, text = await reported(story, story.ref("one"))
+    assert (reason, story.keystone.rows[id_].fields["name"]) == ("ProjectFailed", "maps")
+    assert "To accept the new name" in text
+    assert "not marked as retained yet, but deleting this order leaves it" in text
+
+
+@project_test
+async def test_retained_project_stays_when_somebody_deletes_its_child(story):
+    id_ = await served(story, deletionPolicy="Retain")
+    await story.child_is_deleted("one")
+    await story.turns(6, 1)
+    assert "This order has made it, but its K-ORC object was deleted" in await message(story)
+
+    await story.is_allowed()
+    await story.uses_existing("one")
+    await story.turns(8, 1)
+    assert ready(await story.find("one"))
+    assert (await story.find("one"))["status"]["projectID"] == id_
+    assert not (await story.admin.list(LEASE, story.plane))["items"]
+
+
+@pytest.mark.parametrize("enabled", [True, False])
+@pytest.mark.parametrize("write", ["Retain", "login"])
+@project_test
+async def test_write_keeps_the_administrators_tags_description_and_state(story, write, enabled):
+    id_ = await served(story)
+    before = set_by_hand(story, id_, enabled=enabled)
+    await (story.retains("one") if write == "Retain" else story.cloud_is_renamed())
+    await story.turns(12, 1)
+    spec = (await story.child("one"))["spec"]
+    assert "managedOptions" in spec if write == "Retain" else spec["cloudCredentialsRef"]["cloudName"] == "root"
+    assert story.keystone.rows[id_].fields == before
+    assert ready(await story.find("one")) == enabled
+
+
+@project_test
+async def test_description_follows_the_spec_and_stays_when_the_field_is_removed(story):
+    id_ = await served(story, description="The atlas")
+    row = story.keystone.rows[id_]
+    assert row.fields["description"] == "The atlas"
+    tags = set_by_hand(story, id_)["tags"]
+    await story.edit(story.ref("one"), description="Maps")
+    await story.turns(10, 1)
+    assert (row.fields["description"], row.fields["tags"]) == ("Maps", tags)
+
+    await story.edit(story.ref("one"), description=None, deletionPolicy="Retain")
+    await story.turns(10, 1)
+    assert row.fields["description"] == "Maps"
+
+    # What the administrator has removed does not come back, except for the order's tag.
+    row.fields |= {"description": "", "tags": []}
+    await story.cloud_is_renamed()
+    await story.turns(10, 1)
+    assert ready(await story.find("one"))
+    assert (row.fields["description"], row.fields["tags"]) == ("", [tag for tag in tags if tag != "billing"])
+
+
+@pytest.mark.parametrize("hesitates", [False, True])
+@project_test
+async def test_restored_child_finds_its_project_by_the_orders_tag_alone(story, hesitates):
+    id_ = await served(story)
+    set_by_hand(story, id_)
+    await story.retains("one")
+    await story.turns(10, 1)
+    await story.backup_is_made()
+    row = story.keystone.rows[id_]
+    row.fields["tags"] = sorted({*row.fields["tags"], "gold"} - {"billing"})
+    before = dict(row.fields)
+
+    story.korc.hesitates = hesitates
+    await story.lose_and_restore([story.ref("one")], status=False)
+    await story.turns(16, 1)
+    assert ready(await story.find("one"))
+    assert ((await story.find("one"))["status"]["projectID"], row.fields) == (id_, before)
+
+
+@pytest.mark.parametrize("policy", [None, "Retain"])
+@project_test
+async def test_project_that_another_order_imports_stays_even_with_an_explicit_delete(story, policy):
+    id_ = await served(story, **({"deletionPolicy": policy} if policy else {}))
+    await story.is_allowed()
+    await story.uses_existing("two")
+    await story.turns(8, 1)
+    await story.takes_retain_back("one")
+    await removed(story)
+    assert id_ in story.keystone.rows
+    assert ready(await story.find("two"))
+
+
+@pytest.mark.parametrize("maker", ["project", "service"])
+@in_memory(Tenants)
+async def test_project_stays_for_an_importer_of_the_other_kind(story, maker):
+    project = story.part("two", "project")
+    account = {"project": {"name": "billing", "create": maker == "service"}, "roles": ["admin"]}
+    await story.order(project, projectName="billing", existing=maker == "service")
+    await story.order(story.service, account=account)
+    await story.turns(16, 1)
+    id_ = story.keystone.id_of("Project", "billing")
+    allowed = [{"name": "billing", "domainName": "Default", "id": id_}]
+    await story.edit_plane(namespaceAssignments=[{"namespace": story.tenant, "allowedProjects": allowed}])
+    await story.turns(8, 1)
+
+    leaving = project if maker == "project" else story.service
+    await story.delete_order(leaving)
+    await story.turns(30, 10)
+    assert await story.world.find(leaving) is None
+    assert id_ in story.keystone.rows
+
+
+@project_test
+async def test_collision_with_another_order_advises_no_deletion_and_ends_with_that_order(story):
+    await served(story)
+    await story.is_placed("two")
+    await story.turns(4, 1)
+    reason, text = await reported(story, story.ref("two"))
+    assert (reason, text.startswith("Another order claims project 'atlas'")) == ("ProjectCollision", True)
+    assert not any(words in text for words in ("delete", "earlier order", "one"))
+
+    await removed(story)
+    await story.turns(4, 1)  # far less than the two minutes for which a probe is trusted
+    assert ready(await story.find("two"))
+    assert len((await story.admin.list(KORC_PROJECT, story.plane))["items"]) == 1

@@ -1,0 +1,47 @@
+"""Decides on the removal of a deleted KeystoneProject's children.
+
+The spec's policy may not have reached the child: the order was frozen, the project was renamed, or the edit came just
+before the deletion. So the removal reads the spec too, and deletes no child until the Project agrees with it.
+"""
+
+from __future__ import annotations
+
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_PROJECT
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
+from workflows.children.removal import Removing, decide_removal
+from workflows.keystone import adoption, projects
+from workflows.keystone.child import has_no_login, on_delete
+from workflows.keystone.declared import PROJECTS, PROOFS
+from workflows.keystone.removal import spare
+from workflows.reconcile.decision import Write
+from workflows.reconcile.observed import Seen, mention, reference_to
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.payloads import StepInput
+
+CHILDREN = (PROJECTS, *PROOFS)
+
+
+def decide(inputs: StepInput, marks: Marks, seen: Seen) -> Removing:
+    """Returns the next writes of the removal, and what it still waits for."""
+    for child in seen.of_kind(KORC_PROJECT):
+        if not marks.own(child.metadata) or projects.is_import(child):
+            continue
+        if writes := _follow_policy(inputs, child, seen):
+            return Removing(writes=writes, left=(f"{mention(reference_to(child))} to follow the deletion policy",))
+    return decide_removal(CHILDREN, marks, inputs.plane, seen, since=inputs.order.deleted)
+
+
+def _follow_policy(inputs: StepInput, child: Child, seen: Seen) -> tuple[Write, ...]:
+    """Returns the writes that make the child's deletion do what the spec asks for."""
+    spec = KeystoneProjectSpec.model_validate(inputs.order.spec)
+    if not projects.is_retained(child):
+        return spare(child, inputs.plane, "the order retains it") if spec.keeps_project else ()
+    if spec.keeps_project or spec.deletion_policy != "Delete" or inputs.plane is None:
+        return ()
+    if child.deleting or has_no_login(child):
+        return ()  # this removal has decided to leave the project
+    is_this_orders = adoption.name_of(child) == spec.effective_name(inputs.ref.name)
+    if not is_this_orders or not adoption.deletable(child, seen.ids) or projects.importers(child, seen):
+        return ()
+    return (on_delete(child, retain=False),)
