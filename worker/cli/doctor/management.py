@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
-from worker.cli.doctor import ready_orders, systems
+from worker.cli.doctor import definitions, ready_orders, systems
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, in_batches, ok, warn
 from worker.cli.orders import Order
 from worker.cli.reach import CommandLineSettings
@@ -35,6 +35,7 @@ _INSTALL = {
     "c5c3.io": f"helm upgrade the chart (crds.install=true; ControlPlane comes with planes.serve), or: {INSTALL}",
     KORC_GROUP: "install K-ORC with its CustomResourceDefinitions",
 }
+_UPGRADE_TARGET = "helm upgrade the chart target-cluster-access on that cluster"
 _UNUSED_NAME = "c5c3-orders-doctor"
 """A name that no object has, used to probe whether a kind is served."""
 
@@ -75,6 +76,7 @@ async def served(
         checks.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", AS_ADMINISTRATOR))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
     checks = checks or [ok(area, f"all {count} kinds are served at the versions that are needed")]
+    checks += await definitions.checks(area, cluster, _UPGRADE_TARGET if cluster.name else _INSTALL["c5c3.io"])
     checks += systems.checks(unserved, await _admitted(cluster, orders))
     checks += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
     return checks + ready_orders.connected_users(orders)
