@@ -11,3 +11,4 @@ spec:
     name: cp
     namespace: openstack
   projectName: edge-reporting
+  deletionPolicy: Retain

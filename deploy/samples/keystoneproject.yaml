@@ -12,3 +12,6 @@ spec:
   controlPlaneRef:
     name: cp
     namespace: openstack
+  description: Monthly reports
+  # The project stays when the order goes. Change this to Delete to have it deleted with the order.
+  deletionPolicy: Retain

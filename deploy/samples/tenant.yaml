@@ -22,6 +22,8 @@ spec:
   controlPlaneRef:
     name: cp-ext
     namespace: openstack-ext
+  # The project stays when the order goes. Change this to Delete to have it deleted with the order.
+  deletionPolicy: Retain
 ---
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneRoleAssignment

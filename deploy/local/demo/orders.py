@@ -57,6 +57,11 @@ class Sample:
         return await kube.get(here, self.cluster, f"{self.plural}.c5c3.io", self.namespace, self.name) or {}
 
     async def delete(self, here: Stack) -> None:
+        """Deletes the order with everything that it has made, so that the sample can be placed again."""
+        if self.body["spec"].get("deletionPolicy") == "Retain" and await self.read(here):
+            spec = {**self.body["spec"], "deletionPolicy": "Delete"}
+            await kube.apply(here, self.cluster, [{**self.body, "spec": spec}])
+
         def send() -> None:
             api = Api(kube.kubeconfig(here, self.cluster))
             api.call("DELETE", f"/apis/c5c3.io/v1alpha1/namespaces/{self.namespace}/{self.plural}/{self.name}")
