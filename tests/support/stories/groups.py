@@ -35,6 +35,7 @@ class Groups(KeystoneStory):
     def __init__(self, korc: str, real: World | None = None) -> None:
         super().__init__(korc, real)
         self.changed = False
+        self.member = self.keystone.id_of("Role", "member")
         self.corp = self.keystone.add("Domain", "corp")
         self.admins = self.add_group("admins", self.corp)
         self.add_group(GROUP["name"], self.corp)
@@ -66,9 +67,9 @@ class Groups(KeystoneStory):
         await self.order(self.ref(name), group=group, projectRef={"name": "project"}, role="member")
 
     def granted(self) -> list[str]:
-        """The ids of the groups that have the ordered role."""
-        ids = self.keystone.list("RoleAssignment", {"roleID": self.keystone.id_of("Role", "member")})
-        return [self.keystone.rows[id_].fields["groupID"] for id_ in ids]
+        """The ids of the groups to which an order has given the role."""
+        rows = [self.keystone.rows[id_] for id_ in self.keystone.list("RoleAssignment", {"roleID": self.member})]
+        return [row.fields["groupID"] for row in rows if row.maker != SOMEBODY]
 
     # -- events -----------------------------------------------------------------------------------------------------
 
@@ -134,7 +135,7 @@ class Groups(KeystoneStory):
         """Duplicates hand a grant over, so only the administrator's resources count as foreign."""
         assert not [each for each in self.keystone.trespasses if each.endswith(SOMEBODY)]
         assert self.admins not in self.granted(), "a group that is not allowed has the role"
-        if not (await self.find("one") or await self.find("two")):
+        if not any([await self.world.find(ref) for ref in self.all_refs() if ref.kind == self.kind.kind]):
             assert not self.granted(), "a role outlives its order"
 
     async def holds_in_the_end(self) -> None:
