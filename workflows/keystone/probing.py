@@ -39,7 +39,7 @@ class Wording:
     named: str
     where: str
     remedy: str = ""
-    if_claimed: str = "Order another name, unless that order is about to be deleted: this order then goes on by itself."
+    if_claimed: str = "This order goes on by itself if that one is deleted. Otherwise order another name."
     if_renamed: str = ""
     recreate: str = ""
 

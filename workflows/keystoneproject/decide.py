@@ -74,9 +74,10 @@ def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) ->
     """Describes the Project, the probe that searches for its name first, and the claim on that name."""
     plane = children.plane
     name = spec.effective_name(order.name)
+    command = projects.assign_command(order, plane, name, plane.admin_domain)
     remedy = (
-        "It is never taken over. For a new project, order another projectName. To use that project, set existing: true,"
-        f" and have the platform team run `{projects.assign_command(order, plane, name, plane.admin_domain)}`."
+        "A project is never taken over. For a new project, order another projectName. To use that project, set"
+        f" existing: true, and have the platform team run `{command}`."
     )
     return probing.Probed(
         child=manifests.project(children, name, spec.description),
@@ -87,7 +88,7 @@ def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) ->
             named=f"project {name!r}",
             where=f"domain {plane.admin_domain!r}",
             remedy=remedy,
-            if_claimed=remedy,
+            if_claimed=f"This order goes on by itself if that order and its project go. {remedy}",
             if_renamed=projects.ACCEPT_RENAME,
             recreate="Delete this order and create it again.",
         ),

@@ -135,6 +135,8 @@ def _user(order: UserOrder, generation: int) -> probing.Probed:
             named=f"user {order.name!r}",
             where=f"domain {children.plane.admin_domain!r}",
             remedy="An order never takes over a user: delete this order and pick another userName.",
+            if_claimed="An order never takes over a user. This order goes on by itself if that one is deleted."
+            " Otherwise delete this order and pick another userName.",
             recreate="Delete this order and create it again.",
         ),
         any_generation=True,

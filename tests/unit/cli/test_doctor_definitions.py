@@ -1,0 +1,22 @@
+"""The doctor warns of a CRD that drops the fields which keep a project."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from tests.support.world import definition
+from worker.cli.doctor import definitions
+
+
+@pytest.mark.parametrize("dropped", [(), ("deletionPolicy",), ("deletionPolicy", "existing")])
+async def test_doctor_names_the_fields_that_the_crd_lacks(dropped):
+    schema = definition("keystoneprojects.yaml")["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    for field in dropped:
+        del schema["properties"]["spec"]["properties"][field]
+
+    async def schemas(_kind):
+        return {"io.c5c3.v1alpha1.KeystoneProject": schema}
+
+    checks = await definitions.checks("targets", SimpleNamespace(name="edge-1", schemas=schemas), "upgrade it")
+    assert len(checks) == bool(dropped)
+    assert all(f"spec.{field}" in checks[0].text for field in dropped)
