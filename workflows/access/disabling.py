@@ -136,7 +136,7 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     if isinstance(probe, Progress):
         return probe
     is_enabled_by_hand = _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child)
-    if is_enabled_by_hand and not _changed_by_hand(child, probe):
+    if is_enabled_by_hand and not adoption.changed_by_hand(child, probe):
         return _wake_to_disable(what, child, probe, children, seen)
     disabling = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
     return pending(what, "It is about to be disabled.", [disabling, write(Act.DELETE, reference_to(probe))])
@@ -169,20 +169,6 @@ def _read(what: str, child: Child, children: Manifests, seen: Seen) -> Child | P
     if child.kind == KORC_PROJECT and _state_in(probe) is Before.UNKNOWN:
         return pending(what, f"K-ORC has not reported its tags, which a write would erase ({korc.quoted(probe)}).")
     return probe
-
-
-def _changed_by_hand(child: Child, probe: Child | None) -> Body:
-    """Returns a project's tags and description as a merge patch of `spec.resource`, where Keystone has other values."""
-    if child.kind != KORC_PROJECT or probe is None:
-        return {}
-    declared = korc.declared_resource(child)
-    actual = probe.status.resource
-    change = {}
-    if set(actual.get("tags") or ()) != set(declared.get("tags") or ()):
-        change["tags"] = actual.get("tags") or None
-    if actual.get("description") != declared.get("description"):
-        change["description"] = actual.get("description") or None
-    return change
 
 
 def _state_to_record(child: Child, reported: Child) -> Before:
@@ -261,7 +247,7 @@ def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Prog
     if isinstance(probe, Progress):
         return probe
     wake_up = unlatch(child, seen.now)
-    if change := _changed_by_hand(child, probe):
+    if change := adoption.changed_by_hand(child, probe):
         wake_up = patch(reference_to(child), {"spec": {"resource": change}})
     return pending(what, "K-ORC reads it again.", [wake_up, write(Act.DELETE, reference_to(probe))])
 
@@ -284,10 +270,10 @@ def _write(
 
     It also sets the plane's current `cloudCredentialsRef`, because a frozen order does not keep that up to date.
     """
-    resource = {**_changed_by_hand(child, probe), "enabled": enabled}
+    by_hand = adoption.changed_by_hand(child, probe) if probe else {}
     change = {
         "metadata": {"annotations": {**(annotations or {}), _MISSED: None}},
-        "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": resource},
+        "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {**by_hand, "enabled": enabled}},
     }
     log = "enabled after a lockout" if enabled else "disabled for a lockout"
     return patch(reference_to(child), change, log=log)

@@ -16,13 +16,12 @@ from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, impossible
 from workflows.keystone import adoption, korc
+from workflows.keystone.child import has_no_login
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Seen
 
 SUFFIX = "project"
 """The end of the child's name, in both kinds of orders that have a project."""
-_NO_LOGIN = "c5c3-let-go"
-"""The login that `detach_without_login` gives to a child whose project may be foreign."""
 
 
 def decide_project(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
@@ -55,8 +54,8 @@ def is_made(project: Child) -> bool:
     """True if the child manages a project that its order has made, or that K-ORC may still make."""
     if not adoption.is_managed(project):
         return False
-    if project.spec["cloudCredentialsRef"]["secretName"] == _NO_LOGIN:
-        return False
+    if has_no_login(project):
+        return False  # a teardown has let go of it, and its project may be foreign
     return bool(project.status.id) or korc.may_recover(project)
 
 
