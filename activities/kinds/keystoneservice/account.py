@@ -15,7 +15,7 @@ from activities.clients.errors import ClusterError
 from activities.delivery import stores
 from activities.delivery.backup import with_password
 from activities.keystone import credentials
-from activities.keystone.removal import read_shared_user
+from activities.keystone.removal import read_importers, read_shared_user
 from activities.kinds.keystoneservice.context import ACCOUNT, BlockReading, ServiceContext
 from activities.kinds.keystoneservice.publish import publish, read_password, waiting
 from activities.projection.projection import Projection
@@ -158,6 +158,7 @@ async def _read_undeclared(ctx: ServiceContext, projection: Projection) -> Block
     ref = ctx.inputs.ref
     reading = await ctx.read(projection, ACCOUNT)
     await read_shared_user(ctx, projection)
+    await read_importers(ctx, projection)
     await projection.get(*delivery.transfers(ref))
     if ref.namespace != ctx.plane.namespace:
         await projection.list(ref.namespace, (SECRET,))

@@ -20,6 +20,7 @@ async def shell(real_stack, tmp_path):
     shell = Shell(real_stack, tmp_path)
     await shell.run(f"kubectl apply {SAMPLES}; kubectl wait {SAMPLES} --for=condition=Ready --timeout=150s")
     yield shell
+    await shell.run("""kubectl -n team-ext patch ksproj shop --type=merge -p '{"spec":{"deletionPolicy":"Delete"}}'""")
     await shell.run(f"kubectl delete {SAMPLES}")
 
 

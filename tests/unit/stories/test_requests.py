@@ -31,11 +31,11 @@ class Requests(NamedTuple):
 
 
 EXPECTED = {
-    "KeystoneProject": Requests(13, 5, 14),
+    "KeystoneProject": Requests(13, 5, 16),
     "KeystoneUser": Requests(29, 14, 23),
     "KeystoneRoleAssignment": Requests(21, 12, 27),
     "KeystoneApplicationCredential": Requests(36, 22, 39),
-    "KeystoneService": Requests(59, 24, 40),
+    "KeystoneService": Requests(59, 24, 41),
     "KeystoneCatalogEntry": Requests(38, 7, 19),
     "MariaDBDatabase": Requests(38, 13, 27),
     "RabbitMQVhost": Requests(38, 20, 29),

@@ -140,7 +140,18 @@
             Keystone has a project of this name that the order did not create, another order claims the name, or the
             plane reserves it.
           who: tenant
-          help: Delete the order, and create it again with another `spec.projectName`.
+          help: >-
+            Delete the order, and create it again with another `spec.projectName`. To use the project that
+            exists instead, set `spec.existing: true`, and have the platform team run the command in the message.
+          in_message: true
+        ProjectNotAllowed:
+          meaning: >-
+            The order has `spec.existing: true`, and the namespace's entry in the plane does not list a project of this
+            name and domain in `allowedProjects`. The order is frozen.
+          who: platform
+          help: >-
+            Check that the project belongs to this team, and run the command in the message. Every role and group that
+            the entry allows then applies on the project.
           in_message: true
         WaitingForProject:
           meaning: K-ORC is creating or updating the project.
@@ -149,12 +160,14 @@
             This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
             each child. If K-ORC has reported nothing, check that its Deployment runs.
         ProjectFailed:
-          meaning: K-ORC has given up, or the project was deleted, disabled or renamed in Keystone.
+          meaning: >-
+            K-ORC has given up, the project was deleted, disabled or renamed in Keystone, or the id in the plane's
+            `allowedProjects` is not that of the project.
           who: platform
           help: >-
-            Undo the change in Keystone that the message names, or remove the cause that K-ORC quotes, and run
-            `c5c3-orders resync {order}`. If the project was deleted, the tenant has to replace the order: delete it and
-            create it again.
+            Undo the change in Keystone that the message names, correct the plane's entry, or remove the cause that
+            K-ORC quotes, and run `c5c3-orders resync {order}`. If the project was deleted, the tenant has to replace
+            the order: delete it and create it again.
         ProjectError: &error
           meaning: >-
             A request to Kubernetes has failed, a name cannot be used, or another object has the name of one of the

@@ -31,6 +31,7 @@ from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict
 
 KINDS = (
+    kinds.KORC_DOMAIN,
     kinds.KORC_PROJECT,
     kinds.KORC_USER,
     kinds.KORC_KEYSTONE_GROUP,
@@ -193,6 +194,8 @@ class Inquiry:
             return False  # K-ORC has yet to create or find the resource
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
             return child.status.id == live_credential_id(self.request.inputs.order.status)
+        if child.kind == kinds.KORC_DOMAIN:
+            return bool(self.request.inputs.order.spec.get("existing"))  # the domain of an existing project
         if child.kind == kinds.KORC_ENDPOINT:
             return not adoption.is_kept(child)  # a detached child has left its endpoint to a successor
         return True
