@@ -142,3 +142,30 @@ async def test_cluster_without_the_group_crd_is_reported(story):
     await story.group_is_created("Default")
     reason, message = await second(story, {"name": GROUP["name"]}, turns=1)
     assert (reason, "does not serve Group" in message) == ("RoleAssignmentError", True)
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "new_name", "expected"),
+    [
+        ("Group", GROUP["name"], "former", "ChangedInKeystone"),
+        ("Role", "member", "former", "ChangedInKeystone"),
+        ("Domain", "corp", "former", "ChangedInKeystone"),
+        ("Group", GROUP["name"], GROUP["name"].upper(), "AllReady"),
+    ],
+)
+@story_test
+async def test_resync_reports_a_rename_until_it_is_undone(story, kind, name, new_name, expected):
+    async def resync():
+        await story.turns(1, 61)
+        await story.world.reconcile(story.ref("one"), resync=True)
+        await story.turns(6, 1)
+        return await reported(story, story.ref("one"))
+
+    before = story.granted()
+    id_ = story.keystone.id_of(kind, name)
+    story.keystone.rows[id_].fields["name"] = new_name
+    reason, message = await resync()
+    assert (reason, story.granted()) == (expected, before)
+    assert (f"openstack {kind.lower()} set --name=" in message) == (expected != "AllReady")
+    story.keystone.rows[id_].fields["name"] = name
+    assert (await resync())[0] == "AllReady"

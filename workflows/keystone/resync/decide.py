@@ -195,7 +195,9 @@ class Inquiry:
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
             return child.status.id == live_credential_id(self.request.inputs.order.status)
         if child.kind == kinds.KORC_DOMAIN:
-            return bool(self.request.inputs.order.spec.get("existing"))  # the domain of an existing project
+            # The plane's consent names the domain of an existing project, and of a group.
+            spec = self.request.inputs.order.spec
+            return bool(spec.get("existing") or spec.get("group"))
         if child.kind == kinds.KORC_ENDPOINT:
             return not adoption.is_kept(child)  # a detached child has left its endpoint to a successor
         return True

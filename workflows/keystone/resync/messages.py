@@ -17,6 +17,10 @@ _OPTIONS = {"serviceID": "service"}
 """The options of `openstack … set` that are not named like their field."""
 
 _ORDER_AGAIN = "Delete this order and create it again, and likewise the orders that refer to it."
+_ACCEPT_RENAME = (
+    "The grant stays as it is. To accept the new name, have it allowed, order the role under that name, and delete this"
+    " order. To use whatever has the former name now, delete this order and create it again."
+)
 _LOST_WITH = "Keystone also removes it with its user or project, which a resync of their orders shows."
 
 
@@ -35,6 +39,8 @@ def describe(
             sentences.append(_missing(order, child, by_name))
     if order.kind == kinds.KEYSTONE_PROJECT.kind and any(finding.changed for _, finding in findings):
         sentences.append(projects.ACCEPT_RENAME)
+    if order.kind == kinds.KEYSTONE_ROLE_ASSIGNMENT.kind and any(finding.changed for _, finding in findings):
+        sentences.append(_ACCEPT_RENAME)
     return " ".join(sentences)
 
 

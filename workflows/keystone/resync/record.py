@@ -10,7 +10,15 @@ from datetime import datetime
 from pydantic import AwareDatetime, Field, ValidationError
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_DOMAIN, KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE, KORC_USER
+from workflows.api.kinds import (
+    KORC_DOMAIN,
+    KORC_ENDPOINT,
+    KORC_KEYSTONE_GROUP,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_SERVICE,
+    KORC_USER,
+)
 from workflows.api.meta import Model
 from workflows.keystone import findings, korc
 from workflows.keystone.endpoints import region_of
@@ -24,10 +32,14 @@ _COMPARED = {
     KORC_DOMAIN: ("name",),
     KORC_PROJECT: ("name",),
     KORC_USER: ("name",),
+    KORC_KEYSTONE_GROUP: ("name",),
+    KORC_ROLE: ("name",),
     KORC_SERVICE: ("name", "type"),
     KORC_ENDPOINT: ("interface", "url", "serviceID"),
 }
-"""The kinds that can be disabled or changed. Roles, groups, assignments and credentials only exist or do not."""
+"""The kinds that can be changed. Assignments and credentials only exist or do not."""
+_ONLY_NAMED = (KORC_KEYSTONE_GROUP, KORC_ROLE)
+"""The kinds that cannot be disabled. Orders find them by a name, in any case."""
 
 
 class RecordedFinding(Model):
@@ -98,12 +110,18 @@ def compared(child: Child, probe: Child, region: str, now: datetime) -> Recorded
     changed = {}
     for field, value in expected(child, region).items():
         actual_value = str(actual.get(field) or "")
-        if field in actual and actual_value.strip() != value.strip():
+        if field in actual and not _is_same(child, actual_value, value):
             changed[field] = actual_value
-    disabled = actual.get("enabled") is not True
+    disabled = child.kind not in _ONLY_NAMED and actual.get("enabled") is not True
     if not changed and not disabled:
         return None
     return RecordedFinding(disabled=disabled, changed=changed, version=version_of(child), since=_since(child, now))
+
+
+def _is_same(child: Child, actual: str, wanted: str) -> bool:
+    if child.kind in _ONLY_NAMED:
+        return actual.strip().lower() == wanted.strip().lower()
+    return actual.strip() == wanted.strip()
 
 
 def expected(child: Child, region: str) -> dict[str, str]:
