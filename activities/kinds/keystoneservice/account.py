@@ -16,8 +16,9 @@ from activities.delivery import stores
 from activities.delivery.backup import with_password
 from activities.keystone import credentials
 from activities.keystone.removal import read_importers, read_shared_user
+from activities.keystone.undelivered import deliver_if_replaced
 from activities.kinds.keystoneservice.context import ACCOUNT, BlockReading, ServiceContext
-from activities.kinds.keystoneservice.publish import publish, read_password, waiting
+from activities.kinds.keystoneservice.publish import publish, publish_account, read_password, waiting
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
@@ -69,7 +70,10 @@ async def provision_account(shared: StepContext) -> Decision:
 
     if account is not None and ctx.guard is not None and _rotation_waits_for_fetch(ctx, decision, projection.seen):
         await publish(ctx)  # the workflow skips the delivery's step meanwhile, but the fetch may need its repairs
-    return decision
+    if account is None or not account.delivers_password:
+        return decision
+    generation = (decision.fields.get("account") or {}).get("passwordGeneration")
+    return await deliver_if_replaced(shared, decision, generation, projection.seen, publish_account)
 
 
 def _rotation_waits_for_fetch(ctx: ServiceContext, decision: Decision, seen: Seen) -> bool:

@@ -118,12 +118,13 @@ async def test_rotation_gives_a_disabled_user_a_new_password_without_enabling_it
     user.fields["enabled"], password = False, user.secret
     story.korc.hesitates = hesitates
     await rotated_by_hand(story, ref)
-    await story.turns(8, 1)
+    await story.turns(12, 1)
     assert (user.fields["enabled"], user.secret != password) == (False, True)
     reason, message = await reported(story, ref)
     assert (reason, "is disabled in Keystone" in message) == ("ServiceAccountsFailed", True)
 
     user.fields["enabled"] = True
+    assert story._token(await story.auth(ref)), "the password is delivered only once the order has noticed"
     await story.turns(24)
     assert ready(await story.world.live(ref))
     assert user.fields["enabled"]
