@@ -92,6 +92,25 @@ def finalizer(kind: Kind) -> str:
     return f"{KORC_GROUP}/{kind.kind.lower()}"
 
 
+def restored_finalizers(child: Child) -> dict[str, str]:
+    """Maps each of K-ORC's finalizers that other field managers have set, as a restore does, to those managers."""
+    restored = {}
+    for name in child.metadata.finalizers:
+        others = [manager for manager in child.metadata.setters(name) if not manager.startswith(f"{KORC_GROUP}/")]
+        if name.startswith(f"{KORC_GROUP}/") and others:
+            restored[name] = ", ".join(sorted(others))
+    return restored
+
+
+def describe_restored(child: Child) -> str:
+    """Returns a clause with the remedy for each finalizer that a restore has set. Empty if there is none."""
+    return "".join(
+        f"; {setter} has set the finalizer {name}, which K-ORC does not remove. Remove it once the resource is gone"
+        " from Keystone"
+        for name, setter in restored_finalizers(child).items()
+    )
+
+
 def has_begun(child: Child) -> bool:
     """True if K-ORC has set its finalizer on the child. Deleting a child without it leaves the resource in Keystone."""
     return finalizer(child.kind) in child.metadata.finalizers
