@@ -18,6 +18,7 @@ from activities.delivery.backup import (
 from activities.delivery.rotation import request_generation
 from activities.keystone.logins import consumer_of
 from activities.keystone.removal import read_shared_user
+from activities.keystone.undelivered import deliver_if_replaced
 from activities.projection.projection import Projection
 from activities.step import references
 from activities.step.context import StepContext
@@ -67,7 +68,9 @@ async def provision_user(ctx: StepContext) -> Decision:
         wanted = lowest + 1 if is_due else lowest
         await projection.get_missing(passwords.secret(order.children, wanted))
         await read_shared_user(ctx, projection)
-        return await projection.drive(partial(decide, order, await _read_delays(ctx, order, projection)))
+        decision = await projection.drive(partial(decide, order, await _read_delays(ctx, order, projection)))
+    generation = decision.fields.get("passwordGeneration")
+    return await deliver_if_replaced(ctx, decision, generation, projection.seen, deliver_password)
 
 
 @implements(kind.DELIVER)
