@@ -21,6 +21,7 @@ from workflows.api.kinds import (
     KORC_ROLE_ASSIGNMENT,
     KORC_USER,
 )
+from workflows.api.meta import find
 from workflows.children.state import ChildState, Phase, decide_declared, foreign_or_deleting
 from workflows.keystone import adoption, korc, waking
 from workflows.reconcile.decision import Act, Decision, Write, patch, write
@@ -83,14 +84,32 @@ def check_writable(child: Child, wanted: Body, marks: Marks, seen: Seen) -> Chil
     if state is None or state.phase is Phase.REFUSED:
         return state
     message = state.message
+    if not adoption.is_kept(child):
+        message = f"{message.removesuffix('.')}{korc.describe_restored(child)}."
     if _is_held_for_other_orders(child, seen):
         message += (
             " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
             " create them again afterwards."
         )
-    writes = [write(Act.DELETE, reference_to(dependent)) for dependent in _blocking_dependents(child, marks, seen)]
+    writes: list[Write] = []
+    for dependent in _blocking_dependents(child, marks, seen):
+        writes += _delete_dependent(dependent, seen.now)
+    if adoption.is_kept(child) and not any(_refers(other.spec, child) for other in seen.children.values()):
+        # Nothing has to be deleted in Keystone, and no other child still needs this one.
+        writes += drop_restored_finalizers(child)
     writes += switch_login(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
     return replace(state, message=message, writes=tuple(writes))
+
+
+def check_has_finalizer(child: Child, now: datetime) -> ChildState | None:
+    """Returns a waiting state while a child that is to be deleted lacks K-ORC's finalizer, and otherwise None."""
+    has_resource = bool(child.status.id) or korc.available(child)
+    if adoption.is_kept(child) or not has_resource or korc.has_begun(child):
+        return None
+    # K-ORC skips an object whose status is complete. Its first write after the wake-up restores the finalizer.
+    wake = (unlatch(child, now),) if find(child.status.conditions, "Progressing") else ()
+    message = "It has lost K-ORC's finalizer, so its resource would stay. K-ORC has yet to set the finalizer again."
+    return ChildState(phase=Phase.WAITING, message=message, writes=wake, child=child)
 
 
 def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
@@ -211,6 +230,15 @@ def switch_login(child: Child, login: Body | None) -> tuple[Write, ...]:
     return (patch(reference_to(child), {"spec": {"cloudCredentialsRef": login}}),)
 
 
+def drop_restored_finalizers(child: Child) -> tuple[Write, ...]:
+    """Returns the patch that removes K-ORC's finalizers if a restore has set them, or else no write."""
+    restored = korc.restored_finalizers(child)
+    if not restored:
+        return ()
+    kept = [finalizer for finalizer in child.metadata.finalizers if finalizer not in restored]
+    return (patch(reference_to(child), {"metadata": {"finalizers": kept}}, exact=True),)
+
+
 def detach(child: Child) -> Write:
     """Makes K-ORC leave the resource in Keystone when the child is deleted."""
     spec = {"managedOptions": {"onDelete": "detach"}}
@@ -268,6 +296,15 @@ def _blocking_dependents(child: Child, marks: Marks, seen: Seen) -> list[Child]:
         for other in dependents
         if marks.own(other.metadata) and not other.deleting and adoption.deletable(other, seen.ids)
     ]
+
+
+def _delete_dependent(dependent: Child, now: datetime) -> tuple[Write, ...]:
+    """Returns the next write that deletes the child. One from a backup first needs a finalizer that K-ORC removes."""
+    if writes := drop_restored_finalizers(dependent):
+        return writes
+    if waiting := check_has_finalizer(dependent, now):
+        return waiting.writes
+    return (write(Act.DELETE, reference_to(dependent)),)
 
 
 def _is_held_for_other_orders(child: Child, seen: Seen) -> bool:

@@ -30,7 +30,13 @@ from workflows.keystone import (
     shared_service,
     waking,
 )
-from workflows.keystone.child import detach, detach_without_login, switch_login, unlatch
+from workflows.keystone.child import (
+    check_has_finalizer,
+    detach,
+    detach_without_login,
+    drop_restored_finalizers,
+    switch_login,
+)
 from workflows.keystone.probing import Probed, Wording, check_name
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
@@ -96,12 +102,7 @@ class _Korc(Controller):
                 "; the plane's admin logs in with a restricted application credential, which cannot delete another."
                 " The deletion goes on once the user can log in again, or the plane has an unrestricted credential"
             )
-        for finalizer, setter in _restored_finalizers(child).items():
-            cause += (
-                f"; {setter} has set the finalizer {finalizer}, which K-ORC does not remove. Remove it once the"
-                " resource is gone from Keystone"
-            )
-        return cause
+        return cause + korc.describe_restored(child)
 
     def wake(self, child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:
         return waking.plain_wake_up(child, seen, removing=removing)
@@ -179,15 +180,7 @@ def _check_finalizers(child: Child, sweep: Sweep) -> ChildState | None:
     if writes := _without_restored_finalizers(child):
         message = "It was restored from a backup with K-ORC's finalizers, which K-ORC cannot remove."
         return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=child)
-    if sweep.plane is None or adoption.is_kept(child):
-        return None
-    has_resource = bool(child.status.id) or korc.available(child)
-    if has_resource and not korc.has_begun(child):
-        # K-ORC skips an object whose status is complete. Its first write after the wake-up restores the finalizer.
-        wake = (unlatch(child, sweep.seen.now),) if find(child.status.conditions, "Progressing") else ()
-        message = "It has lost K-ORC's finalizer, so its resource would stay. K-ORC has yet to set the finalizer again."
-        return ChildState(phase=Phase.WAITING, message=message, writes=wake, child=child)
-    return None
+    return None if sweep.plane is None else check_has_finalizer(child, sweep.seen.now)
 
 
 def _check_child_without_id(child: Child, sweep: Sweep) -> ChildState | None:
@@ -324,25 +317,11 @@ def _before_keystone(child: Child, seen: Seen) -> ChildState | None:
 
 def _without_restored_finalizers(child: Child) -> tuple[Write, ...]:
     """Removes the finalizers that a restore has set. K-ORC releases only its own, so the deletion would never end."""
-    restored = _restored_finalizers(child)
-    if not restored:
-        return ()
     # Without the finalizer, a resource that K-ORC has yet to find would stay. A revocation searches for it anyway.
     settled = child.status.id or korc.available(child) or korc.idle(child) or child.kind in revocation.PROBED
     if not (settled or adoption.is_kept(child) or child.deleting):
         return ()
-    kept = [finalizer for finalizer in child.metadata.finalizers if finalizer not in restored]
-    return (patch(reference_to(child), {"metadata": {"finalizers": kept}}, exact=True),)
-
-
-def _restored_finalizers(child: Child) -> dict[str, str]:
-    """Maps each of K-ORC's finalizers that other field managers have set, as a restore does, to those managers."""
-    restored = {}
-    for finalizer in child.metadata.finalizers:
-        others = [manager for manager in child.metadata.setters(finalizer) if not manager.startswith(f"{KORC_GROUP}/")]
-        if finalizer.startswith(f"{KORC_GROUP}/") and others:
-            restored[finalizer] = ", ".join(sorted(others))
-    return restored
+    return drop_restored_finalizers(child)
 
 
 def _probe_for(child: Child, marks: Marks, plane: ControlPlane) -> Probed:
