@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.upgrades.installing import CHECKOUT, PREVIOUS, installed
+from tests.support.upgrades.new_fields import new_fields
 from tests.support.upgrades.proof import installation
 
 pytestmark = pytest.mark.timeout(1200)
@@ -14,10 +15,13 @@ async def test_orders_are_served_unchanged_after_an_upgrade_and_after_a_rollback
     async with installed(real_stack, PREVIOUS, tmp_path) as previous, installation(real_stack, previous) as orders:
         await orders.change_to(CHECKOUT)
 
-        await orders.resync_all()
-        await orders.change_to(previous)
-        # The previous release's watcher restarts no stuck run, so its worker has to replay every history.
-        assert await orders.restarted_runs() == []
+        async with new_fields(real_stack, orders.plane) as newer:
+            await orders.resync_all()
+            await orders.change_to(previous)
+            await newer.delete_a_retained_project()
+            # The previous release's watcher restarts no stuck run, so its worker has to replay every history.
+            assert await orders.restarted_runs(newer.team.orders) == []
 
-        await orders.change_to(CHECKOUT)
+            await orders.change_to(CHECKOUT)
+            await newer.apply()
         await orders.delete_all()

@@ -123,6 +123,11 @@ class Installation:
     def orders(self) -> list[Placed]:
         return [*self.served, self.paused, *self.revoked]
 
+    @property
+    def plane(self) -> Plane:
+        """The served plane."""
+        return next(order.plane for order in self.served if kind_of(order) == "ControlPlane")
+
     async def snapshot(self) -> Snapshot:
         return Snapshot(
             await keystone_ids(self.stage),
@@ -185,9 +190,9 @@ class Installation:
         for order, result in zip(self.served, results, strict=False):
             assert result["ready"], (order.workflow_id, result)
 
-    async def restarted_runs(self) -> list[str]:
-        """The runs that a worker could not replay."""
-        runs = [run for order in self.orders for run in await order.runs()]
+    async def restarted_runs(self, more: Iterable[Placed]) -> list[str]:
+        """The runs of these orders and of `more` that a worker could not replay."""
+        runs = [run for order in (*self.orders, *more) for run in await order.runs()]
         return [run.id for run in runs if run.status.name in ("FAILED", "TERMINATED")]
 
     async def delete_all(self) -> None:
