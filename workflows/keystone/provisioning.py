@@ -31,7 +31,7 @@ from workflows.keystone.child import (
 )
 from workflows.keystone.probing import Probed
 from workflows.reconcile.decision import Act, annotate, write
-from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.naming import LONGEST_PROJECT_NAME, keystone_name_key
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import includes
@@ -67,7 +67,7 @@ def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
 
 
 def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | None:
-    """Refuses a name that begins like an interim name, or has white space at one end. Returns None for any other.
+    """Refuses a name that begins like an interim name, is too long, or has white space at one end.
 
     Under such a name the order could get a resource that it did not ask for, so `adopt` does not permit it either.
     """
@@ -76,6 +76,10 @@ def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | N
     if keystone_name_key(name).strip().startswith(adoption.INTERIM):
         cause = f"begins with {adoption.INTERIM!r}, which is reserved for resources that are being created"
         return ChildState(phase=Phase.COLLISION, message=f"The name of {probed.wording.named} {cause}. {remedy}")
+
+    if probed.child["kind"] == KORC_PROJECT.kind and len(name) > LONGEST_PROJECT_NAME:
+        cause = f"has more than {LONGEST_PROJECT_NAME} characters, which is Keystone's limit"
+        return ChildState(phase=Phase.REFUSED, message=f"The name of {probed.wording.named} {cause}. {remedy}")
 
     has_name_already = child is not None and bool(child.status.id) and not adoption.is_interim(child)
     if name != name.strip() and not has_name_already:  # an order whose resource is in use keeps working

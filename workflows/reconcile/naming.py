@@ -9,6 +9,7 @@ from functools import lru_cache
 
 from workflows.reconcile.order import OrderRef
 
+LONGEST_PROJECT_NAME = 64
 LABEL_LIMIT = 63
 """Longest label value the API server takes."""
 

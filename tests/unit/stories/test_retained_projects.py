@@ -239,3 +239,11 @@ async def test_collision_with_another_order_advises_no_deletion_and_ends_with_th
     await story.turns(4, 1)  # far less than the two minutes for which a probe is trusted
     assert ready(await story.find("two"))
     assert len((await story.admin.list(KORC_PROJECT, story.plane))["items"]) == 1
+
+
+@project_test
+async def test_name_that_is_too_long_for_keystone_is_refused_with_the_limit(story):
+    await story.order(story.ref("one"), projectName="p" * 65)
+    await story.turns(2, 1)
+    assert "has more than 64 characters" in await message(story)
+    assert not (await story.admin.list(KORC_PROJECT, story.plane))["items"]

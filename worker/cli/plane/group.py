@@ -117,8 +117,8 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     is added. After a project was renamed, assign it under its new name.
 
     \b
-    c5c3-orders plane assign mine -n my-cloud books=member,reader --group developers@corp
-    c5c3-orders plane assign mine -n my-cloud books --project books --project-domain corp
+    c5c3-orders plane assign my-cloud/mine books=member --group staff@corp
+    c5c3-orders plane assign my-cloud/mine books --project books
     """
     if not (given["entries"] or given["allow_services"]):
         raise click.UsageError(f"Name the plane, and then {_ENTRY} or --allow-services NAMESPACE.")
