@@ -51,7 +51,7 @@ async def _provide_login(stack: Stack) -> None:
         for former in await api.users(ADMIN, "default"):
             await api.delete("users", former["id"])
         password = secrets.token_urlsafe(24)
-        options = {"ignore_lockout_failure_attempts": True}
+        options = {"ignore_lockout_failure_attempts": True, "ignore_user_inactivity": True}
         user = await api.create("users", name=ADMIN, domain_id="default", password=password, options=options)
         (project,) = await api.projects("admin", "default")
         (role,) = await api.roles("admin")
