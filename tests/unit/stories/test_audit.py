@@ -12,7 +12,7 @@ from tests.support.stories.known import in_memory
 from tests.support.world import REGISTRATIONS
 from worker.cli.audit.finding import Problem
 from workflows.api import kinds
-from workflows.api.lockout import Lockout
+from workflows.api.lockout import PROJECTS, Lockout
 from workflows.keystone import findings
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
@@ -270,6 +270,13 @@ async def test_in_a_revoked_namespace_only_live_access_is_reported(story):
     found = await story.audit(resync=True)
     assert (found.clean, found.resynced) == (True, ())
 
+    with_projects = lockout.model_copy(update={"disable_projects": True}).lease()
+    await story.admin.patch(kinds.LEASE, story.plane, with_projects["metadata"]["name"], with_projects)
+    assert await story.problems() == [(Problem.NOT_REVOKED, order) for order in (*ids(story, "project"), service)]
+    for name in ("one-project", "billing"):
+        story.keystone.rows[story.keystone.id_of("Project", name)].fields["enabled"] = False
+    assert await story.problems() == []
+
 
 @story_test
 async def test_ordered_role_of_a_group_is_reported_only_if_it_is_renamed_or_keystone_lacks_it(story):
@@ -295,3 +302,42 @@ async def test_ordered_role_of_a_group_is_reported_only_if_it_is_renamed_or_keys
     assert finding.text == "group 'developers' lacks the role 'member' on project 'one-project'"
     assert f"role add --group {group} " in finding.remedy
     assert found.resynced == (ref.workflow_id,)
+
+
+@story_test
+async def test_existing_project_is_compared_by_name_and_domain_and_its_members_are_no_findings(story):
+    keystone = story.keystone
+    corp = keystone.add("Domain", "corp")
+    project = keystone.add("Project", "books", domainID=corp, tags=["c5c3-order-0b1c"])
+    reader = keystone.id_of("Role", "reader")
+    alice = keystone.add("User", "alice")
+    keystone.create("RoleAssignment", {"userID": alice, "projectID": project, "roleID": reader}, "somebody")
+    assert len((await story.audit()).notes) == 1
+
+    allowed = [{"name": "books", "domainName": "corp", "id": project}]
+    entry = {"namespace": story.tenant, "allowedRoles": ["member"], "allowedProjects": allowed}
+    await story.admin.patch(kinds.CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
+    ref = story.part("books", "project")
+    await story.order(ref, existing=True, projectName="books", domainName="corp")
+    await story.serve(ref)
+    found = await story.audit()
+    assert (found.clean, found.notes) == (True, ())
+    assert f"/users/{alice}" not in story.api.requested
+
+    for id_, remedy in ((project, "project set --name books"), (corp, "domain set --name corp")):
+        fields = keystone.rows[id_].fields
+        name, fields["name"] = fields["name"], "other"
+        (finding,) = (await story.audit()).findings
+        assert (finding.order, finding.remedy.endswith(f"{remedy} {id_}")) == (ref.workflow_id, True)
+        fields["name"] = name
+
+    keystone.create("RoleAssignment", {"userID": user_of(story), "projectID": project, "roleID": reader}, "somebody")
+    keystone.rows[project].fields["enabled"] = False
+    assert await story.problems() == [(Problem.DISABLED, ref.workflow_id), (Problem.UNORDERED, *ids(story, "user"))]
+
+    now = datetime.now(UTC)
+    for home, problems in ((story.tenant, 2), (story.plane, 1)):  # a tenant's own Lease does not count
+        lease = Lockout(plane_namespace=home, namespace="maker", since=now, requested=now).lease()
+        lease["metadata"]["annotations"][PROJECTS] = f"KeystoneProject/books/{project}"
+        await story.admin.create(kinds.LEASE, lease)
+        assert len(await story.problems()) == problems

@@ -16,9 +16,12 @@ from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
 from worker.cli.audit.keystone import NOUNS, KeystoneState, ToRead
 from worker.cli.plane.lists import Row
+from workflows.access.projects import is_made
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
+from workflows.api.lockout import Lockout
 from workflows.keystone import adoption, korc
+from workflows.reconcile.naming import keystone_name_key
 
 _NOUN_OF = {
     kinds.KORC_PROJECT: "project",
@@ -26,7 +29,6 @@ _NOUN_OF = {
     kinds.KORC_SERVICE: "service",
     kinds.KORC_ENDPOINT: "endpoint",
 }
-_DISABLED_BY_LOCKOUT = ("user", "endpoint")
 
 _ORDER_AGAIN = "Delete the order and create it again, and likewise the orders that refer to it."
 _ELSEWHERE = (
@@ -90,7 +92,7 @@ def findings(
         if row is None:
             yield from _missing(noun, owned, state, if_missing)
             continue
-        yield from _enabled_or_not(noun, owned, row, inventory)
+        yield from _enabled_or_not(noun, owned, row, plane, inventory)
         if imports.is_existing_project(owned):
             yield from imports.moved_project(plane, owned, row, state)
         else:
@@ -138,16 +140,25 @@ def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> 
         yield owned.finding(Problem.MISSING, text, _on_child("delete", owned), confirmable=True)
 
 
-def _enabled_or_not(noun: str, owned: Owned, row: Row, inventory: Inventory) -> Iterator[AuditFinding]:
+def _is_locked_out(noun: str, owned: Owned, plane: ControlPlane, lockout: Lockout) -> bool:
+    """True if the lockout of the order's namespace disables this resource."""
+    if noun != "project":
+        return noun in ("user", "endpoint")
+    is_admin_project = keystone_name_key(adoption.name_of(owned.child)) == keystone_name_key(plane.admin_project)
+    return lockout.covers_projects and is_made(owned.child) and not is_admin_project
+
+
+def _enabled_or_not(
+    noun: str, owned: Owned, row: Row, plane: ControlPlane, inventory: Inventory
+) -> Iterator[AuditFinding]:
     enabled = row.get("enabled", True)
     lockout = inventory.lockout_of(owned.order)
-    is_made_project = noun == "project" and adoption.is_managed(owned.child)
-    if lockout is not None and (noun in _DISABLED_BY_LOCKOUT or (is_made_project and lockout.covers_projects)):
+    if lockout is not None and _is_locked_out(noun, owned, plane, lockout):
         if enabled and not lockout.undo:
             remedy = f"openstack {noun} set --disable {owned.child.status.id}"
             yield access.not_revoked(owned, f"{_named(noun, owned)} is enabled", remedy)
         return
-    if enabled:
+    if enabled or inventory.is_disabled_by_lockout(row["id"]):  # another namespace may use that project too
         return
     text = f"{_named(noun, owned)} is disabled"
     command = f"openstack {noun} set --enable {owned.child.status.id}"

@@ -98,6 +98,10 @@ class Inventory:
         under_former_name = self.lockouts.get((home, ref.labelled_cluster, ref.namespace))
         return self.lockouts.get((home, ref.cluster, ref.namespace), under_former_name)
 
+    def is_disabled_by_lockout(self, project_id: str) -> bool:
+        """True if `revoke` has disabled the project, for whichever namespace."""
+        return any(project_id in lockout.disabled_projects for lockout in self.lockouts.values())
+
     def is_serving(self, order: Order) -> bool:
         """True if the order is Ready and its namespace's access is not revoked, so that its resources should work.
 
@@ -126,6 +130,7 @@ async def read_inventory(clusters: Clusters, registry: Registry) -> Inventory:
             owned.append(Owned(child, refs[order.uid], order))
         elif ref is not None and child.metadata.namespace in homes:  # elsewhere, a tenant may have set the labels
             owned.append(Owned(child, ref, None))
+    lockouts = {place: lockout for place, lockout in lockouts.items() if lockout.plane_namespace in homes}
     return Inventory(planes, owners.orders, refs, owned, lockouts, (*listed.unread, *unread))
 
 
