@@ -19,7 +19,7 @@ from workflows.children.removal import Removing
 from workflows.delivery.overlap import CREDENTIAL
 from workflows.keystone.answers import proof_kind
 from workflows.keystone.revocation import LOGIN
-from workflows.logins import clouds, credentials
+from workflows.logins import clouds, credentials, restricting
 from workflows.logins.condition import Reporting
 from workflows.logins.generations import Generations, Series, failed
 from workflows.logins.login import Login, withdraw
@@ -65,11 +65,13 @@ async def provision(
 ) -> Decision:
     """Creates the next application credential when it is due, switches to it, and deletes those that it replaces."""
     async with await ctx.projection(fill=partial(_fill, korc_login.values)) as projection:
-        await read(ctx, projection)
+        await read(ctx, projection, imports=series.restriction is not None)
         await projection.get(series.delivered)
-        seen = projection.seen
-        wanted = Generations(series, status, seen).recovered().wanted
-        named = (korc_login.login.secret, series.secret(wanted), series.credential(wanted, seen))
+        generations = Generations(series, status, projection.seen).recovered()
+        wanted = generations.wanted
+        named = [korc_login.login.secret, series.secret(wanted), generations.manifest(wanted)]
+        if wanted != generations.live:
+            named += generations.imports(wanted).all
         await projection.get_missing(*named)
         return await projection.drive(
             partial(credentials.decide_credentials, series, status, korc_login.login, reporting)
@@ -109,9 +111,15 @@ async def revoke(ctx: StepContext, korc_login: KorcLogin | None) -> Removing:
         return await projection.drive(partial(credentials.decide_revocations, ctx.children, login, deleted))
 
 
-async def read(ctx: StepContext, projection: Projection) -> None:
-    """Reads the order's application credentials, their Secrets with the contents, and what their revocations need."""
-    await projection.list(ctx.plane.namespace, (*_KINDS, proof_kind(ctx.plane)), contents=True)
+async def read(ctx: StepContext, projection: Projection, *, imports: bool = False) -> None:
+    """Reads the order's application credentials, their Secrets with the contents, and what their revocations need.
+
+    imports  also read the imports of roles and services
+    """
+    kinds = [*_KINDS, proof_kind(ctx.plane)]
+    if imports:
+        kinds += [children.resource for children in restricting.CHILDREN if children.resource not in kinds]
+    await projection.list(ctx.plane.namespace, kinds, contents=True)
     await read_joined(ctx, projection)
 
 

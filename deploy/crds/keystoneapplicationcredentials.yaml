@@ -112,6 +112,59 @@ spec:
                   x-kubernetes-validations:
                     - rule: self.name == oldSelf.name
                       message: projectRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another project
+                roles:
+                  description: >-
+                    The only roles that the credential has, with the roles that they imply. The user must have each on the
+                    project, directly or implied. If unset, the credential has all of the user's roles. A change replaces the
+                    credential.
+                  type: array
+                  # An empty list reads like "no role", and would mean all of them.
+                  minItems: 1
+                  maxItems: 16
+                  x-kubernetes-list-type: set
+                  items:
+                    description: The name of a role in Keystone.
+                    type: string
+                    minLength: 1
+                    maxLength: 64
+                accessRules:
+                  description: >-
+                    The only requests that the credential may make. If unset, it may make every request that its roles
+                    allow. A change replaces the credential.
+                  type: array
+                  minItems: 1
+                  # K-ORC cannot report a credential with more.
+                  maxItems: 64
+                  x-kubernetes-list-type: atomic
+                  items:
+                    description: One kind of request.
+                    type: object
+                    required: [service, method, path]
+                    properties:
+                      service:
+                        description: The type of exactly one service in Keystone's catalog, such as compute.
+                        type: string
+                        maxLength: 64
+                        pattern: ^[a-zA-Z0-9-]+$
+                      method:
+                        description: The HTTP method.
+                        type: string
+                        maxLength: 6
+                        enum: [DELETE, GET, HEAD, PATCH, POST, PUT]
+                      path:
+                        description: >-
+                          The whole path of the URL, without a query. In it, * or {name} stands for one segment, and ** for
+                          any number of them.
+                        type: string
+                        # Keystone's API admits 225 characters, but its database only 128.
+                        maxLength: 128
+                        pattern: ^/[!-~]*$
+                  x-kubernetes-validations:
+                    # Keystone's database ignores case, and refuses a credential that has one rule twice.
+                    - rule: >-
+                        self.all(a, self.exists_one(b, a.method == b.method &&
+                        a.service.lowerAscii() == b.service.lowerAscii() && a.path.lowerAscii() == b.path.lowerAscii()))
+                      message: accessRules has a rule twice; upper and lower case count as the same
                 credentialGeneration:
                   description: >-
                     Set this above status.credentialGeneration to replace the credential now. Scheduled rotations raise only

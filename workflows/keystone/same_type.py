@@ -44,6 +44,8 @@ def _is_in_catalog(child: Child) -> bool:
         return False
     if child.metadata.name.endswith(PROBE):
         return False  # a probe is never refreshed, and is gone within seconds
+    if "-allowed-service-v" in child.metadata.name and korc.import_filter(child):
+        return False  # the import for a credential's access rule is not refreshed either, and outlasts its service
     return not _field(child, "name").startswith(adoption.INTERIM)  # it gets endpoints only under its real name
 
 

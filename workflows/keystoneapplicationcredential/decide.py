@@ -14,7 +14,7 @@ from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, requested
 from workflows.children.state import Phase
 from workflows.delivery.secret import delivered_reference, delivering_marks
-from workflows.keystone import membership
+from workflows.keystone import findings, membership
 from workflows.keystone.membership import ROTATION_REFUSED
 from workflows.keystoneapplicationcredential import reasons
 from workflows.logins import clouds, passwords
@@ -23,6 +23,7 @@ from workflows.logins.credentials import generation_in
 from workflows.logins.delivery import layout
 from workflows.logins.generations import Series
 from workflows.logins.login import PasswordState
+from workflows.logins.restriction import IMPORT, Restriction
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen, StepInput
@@ -88,10 +89,14 @@ def _is_deleting(order: Body) -> bool:
     return bool(order["metadata"].get("deletionTimestamp"))
 
 
+def _is_withdrawn(assignment: Body) -> bool:
+    return membership.condition_of(assignment, "AssignmentReady").get("reason") == findings.MISSING
+
+
 def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | None:
     """Returns the False condition while no new credential may be made, and otherwise None.
 
-    A credential gets all of the user's roles. So none is made while the user has a role that the plane no longer
+    A credential may get all of the user's roles. So none is made while the user has a role that the plane no longer
     allows, or while its last role is being deleted.
 
     bound  the KeystoneRoleAssignments whose role the user has
@@ -147,6 +152,11 @@ def series(
     ref = inputs.ref
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
     bound = membership.granted(assignments)
+    if spec.roles:
+        # A role counts until Keystone has lost it. Before that, Keystone would still accept a successor that names it.
+        held = [assignment for assignment in bound if not _is_withdrawn(assignment)]
+    else:
+        held = [assignment for assignment in bound if not _is_deleting(assignment)]
     return Series(
         children=children,
         title=f"{ref.kind} {ref.key}",
@@ -157,10 +167,16 @@ def series(
         schedule=spec.rotation,
         declared=spec.credential_generation,
         paused=bool(inputs.order.paused),
-        roles=frozenset(assignment["status"]["roleID"] for assignment in bound if not _is_deleting(assignment)),
+        roles=frozenset(assignment["status"]["roleID"] for assignment in held),
         role_is_pending=bool(_pending_assignment(assignments)),
         creation_blocker=_creation_blocker(inputs, bound),
+        restriction=Restriction(spec.roles, spec.access_rules, inputs.order.generation),
     )
+
+
+def is_inspected(child: Child, prefix: str) -> bool:
+    """False for the import of a role or a service, because it is only used while a credential is made."""
+    return not child.metadata.name.startswith(prefix + IMPORT)
 
 
 def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:

@@ -26,7 +26,7 @@ from workflows.delivery import backup
 from workflows.delivery.removal import BACKUPS
 from workflows.delivery.secret import DELIVERED_SECRET
 from workflows.keystone.consumers import AWAIT_CONSUMERS
-from workflows.keystone.declared import FOR_LOGINS, PROOFS
+from workflows.keystone.declared import FOR_LOGINS, PROOFS, SERVICES
 from workflows.keystone.membership import REFERENCED_BY_CREDENTIALS as HOLD
 from workflows.keystone.membership import is_last_role
 from workflows.keystone.resync.declared import in_keystone
@@ -48,7 +48,8 @@ DELIVER = Step(
 )
 REVOKE = Stage("revoke the credentials, and keep the user's login current meanwhile")
 ROTATION = Rotation("request_credential", upcoming=partial(read_next_rotation, "credentialGeneration", "nextRotation"))
-_BESIDE_THE_PLANE = (BACKUPS, *credentials.CHILDREN, *PROOFS)
+_BESIDE_THE_PLANE = (BACKUPS, *credentials.CHILDREN, SERVICES, *PROOFS)
+"""`PROOFS` includes the kind of the imports of roles."""
 
 KIND = OrderKind(
     resource=_RESOURCE,
@@ -80,7 +81,7 @@ KIND = OrderKind(
     steps=(PROVISION, DELIVER),
     children=(*_BESIDE_THE_PLANE, DELIVERED_SECRET),
     identity=Identity(marks=decide.marks, keeps=decide.keeps, claim=own_claim),
-    inspection=in_keystone(_CREDENTIAL),
+    inspection=in_keystone(_CREDENTIAL, serves=decide.is_inspected),
     removal=Removal(
         "remove_credential",
         (AWAIT_CONSUMERS, REVOKE, Delete(_BESIDE_THE_PLANE), Delete((DELIVERED_SECRET,)), RELEASE_CLAIMS),

@@ -82,6 +82,8 @@ def summary(generations: Generations, login_state: ChildState) -> str:
     """Returns the message of the True condition. It names the live generation, and any obstacle to the next one."""
     series = generations.terms
     sentences = [f"Generation {generations.live} (id {generations.reported().id}) logs in as {series.holder}."]
+    if series.restriction is not None and series.restriction.text:
+        sentences.append(series.restriction.summary)
     if series.creation_blocker:
         sentences.append(series.creation_blocker.message)
     if login_state.phase is Phase.FAILED:

@@ -21,13 +21,14 @@ from workflows.keystone import korc
 from workflows.keystone.child import blocked, decide_child, switch_login
 from workflows.keystone.declared import CREDENTIALS, PROJECTS, SECRETS, USERS
 from workflows.keystone.revocation import LOGIN, revocations
-from workflows.logins import condition, legacy
+from workflows.logins import condition, legacy, restricting
 from workflows.logins.condition import Reporting
 from workflows.logins.generations import Generations, Origin, Series, failed
 from workflows.logins.login import Login, decide_login, is_probed, withdraw
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.ownership import describe_foreign_child
+from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 CHILDREN = (CREDENTIALS, PROJECTS, USERS, SECRETS)
 """The kinds of the children that application credentials need. The Projects and Users among them are probes."""
@@ -52,6 +53,10 @@ def decide_credentials(
     reporting  the type and the reasons of the condition
     """
     generations = Generations(series, status, seen).recovered()
+    if restricting.was_dropped(generations):
+        verdict = not_ready(reporting.type, reporting.reasons[Phase.FAILED], restricting.DROPPED, REFRESH_SECONDS)
+        series = replace(series, creation_blocker=verdict)
+        generations = replace(generations, terms=series)
     if series.creation_blocker and not generations.live:
         # The order has no credential and may get none, so there is nothing else to decide. The login is withdrawn in
         # order to stop K-ORC from finishing a first credential whose child exists already.
@@ -78,7 +83,9 @@ def decide_credentials(
     # After Keystone has refused the login, K-ORC looks up whether user or project is disabled. That takes seconds, so
     # the step waits for the answer (`linger`) and can report the cause at once.
     awaits_cause = login_state.phase is Phase.FAILED and condition.korc_is_busy(seen)
-    writes = (*login_state.writes, *state.writes, *removing.writes, *legacy.record_roles(generations))
+    unused = restricting.decide_unused(generations, wanted)
+    records = (*legacy.record_roles(generations), *restricting.record(generations))
+    writes = (*login_state.writes, *state.writes, *removing.writes, *unused.writes, *records)
     return replace(decision, writes=writes, fields=_fields(generations), linger=decision.linger or awaits_cause)
 
 
@@ -167,14 +174,14 @@ def _decide_login(generations: Generations, login: Login) -> ChildState:
 
 
 def _decide_successor(generations: Generations, number: int, login_state: ChildState) -> ChildState:
-    """Returns the state of the new generation `number`, with the next write: first its Secret, then its credential.
+    """Returns the state of the new generation `number`, with the next write: its Secret, imports or credential.
 
-    Both are only created, and never updated.
+    The Secret and the credential are only created, and never updated.
     """
     series = generations.terms
     seen = generations.seen
     secret = series.secret(number, generations.leftovers)
-    credential = series.credential(number, seen)
+    credential = generations.manifest(number)
     for manifest in (secret, credential):
         live = seen.of(manifest)
         if live is not None and not series.children.marks.own(live.metadata):
@@ -197,6 +204,8 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
             return _about_to_be_made(number, write(Act.DELETE, secret))
         warning = condition.leftovers_remark(generations, generations.leftovers)
         return _about_to_be_made(number, write(Act.CREATE, secret, log=warning))
+    if importing := restricting.await_imports(generations, number):
+        return importing
     if not login_state.ready:
         return _without_login(number, login_state)
     log = ""
@@ -213,6 +222,8 @@ def _existing_successor(generations: Generations, number: int, login_state: Chil
     """Returns the state of a successor whose child exists. It is ready once the status may switch to it."""
     if generations.is_unusable(number):
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is unusable and is made again.")
+    if refused := restricting.refusal(generations, number):
+        return refused
     state = _reported_state(generations, number, login_state)
     unchecked = generations.with_origin(Origin.UNCHECKED)
     if state.ready and unchecked:

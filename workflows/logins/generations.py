@@ -22,6 +22,7 @@ from workflows.keystone import korc
 from workflows.keystone.manifests import managed
 from workflows.keystone.revocation import LOGIN
 from workflows.logins.clouds import CREDENTIAL_ID
+from workflows.logins.restriction import RESTRICTION, Imports, Restriction, references
 from workflows.reconcile.observed import Seen, fingerprint
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict
@@ -68,9 +69,10 @@ class Series(Terms):
     holder            names user and project in messages
     user_ref          the name of the K-ORC User
     scope             the user's id, the project's id, and any role names. A change replaces the credential at once
-    roles             the ids of the user's roles on the project. A credential that lacks one is rotated
+    roles             the ids of the user's roles on the project. `Generations` reacts when they change
     role_is_pending   another role is about to be bound, and a rotation for a new role waits for it
     creation_blocker  the False condition while no new credential may be made
+    restriction       the ordered roles and access rules. None for a kind without these fields
     """
 
     title: str
@@ -80,6 +82,11 @@ class Series(Terms):
     roles: frozenset[str] = frozenset()
     role_is_pending: bool = False
     creation_blocker: Verdict | None = None
+    restriction: Restriction | None = None
+
+    @property
+    def names_roles(self) -> bool:
+        return self.restriction is not None and bool(self.restriction.roles)
 
     @property
     def scope_digest(self) -> str:
@@ -94,11 +101,11 @@ class Series(Terms):
         annotations = None if leftovers is None else {LEFTOVERS: leftovers}
         return self.children.child(SECRET, f"{VALUE}{number}", annotations)
 
-    def credential(self, number: int, seen: Seen) -> dict[str, Any]:
+    def credential(self, number: int, imports: Imports, seen: Seen) -> dict[str, Any]:
         """Builds the manifest of a generation's K-ORC ApplicationCredential."""
         secret = seen.of(self.secret(number))
         secret_uid = secret.metadata.uid[-12:] if secret else ""
-        resource = {
+        resource: dict[str, Any] = {
             # With both uids in the description, K-ORC never adopts a credential that has another secret.
             "description": f"{self.title} generation {number} {secret_uid} {seen.uid}",
             "userRef": self.user_ref,
@@ -110,6 +117,9 @@ class Series(Terms):
         annotations = {SCOPE: self.scope_digest}
         if self.roles:
             annotations[ROLES] = self.role_list
+        if self.restriction is not None:
+            resource |= self.restriction.resource(imports, seen)
+            annotations |= self.restriction.annotations
         body = managed(self.children, KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{number}", resource, annotations)
         # Keystone lets only the user make its credentials, so K-ORC logs in as the user.
         body["spec"]["cloudCredentialsRef"]["secretName"] = self.children.name(LOGIN)
@@ -128,6 +138,15 @@ class Generations(Overlap):
 
     def id_of(self, number: int) -> str:
         return self.credentials[number].status.id
+
+    def imports(self, number: int) -> Imports:
+        """Builds the imports that the new generation `number` needs for its roles and access rules."""
+        if self.terms.restriction is None:
+            return Imports({}, {})
+        return self.terms.restriction.imports(self.terms.children, number, self.credentials.get(self.live), self.seen)
+
+    def manifest(self, number: int) -> dict[str, Any]:
+        return self.terms.credential(number, self.imports(number), self.seen)
 
     def expiry_of(self, number: int) -> datetime | None:
         return korc.credential_expiry(self.credentials[number])
@@ -148,7 +167,11 @@ class Generations(Overlap):
             return ended
         if self._is_from_backup(self.live):
             return "has come out of a backup, and may have been revoked since"
-        if self.terms.roles and self.terms.roles.isdisjoint(self._live_roles):
+        if self._has_other_restriction(self.live):
+            return "stays delivered, but does not have the roles and access rules that the order names now"
+        if self.terms.names_roles and self.live_roles - self.terms.roles:
+            return "stays delivered, but may have lost a role, because one was taken from the user"
+        if self.terms.roles and self.terms.roles.isdisjoint(self.live_roles):
             return "has none of the roles that are bound now"
         scope = self.credentials[self.live].metadata.annotations.get(SCOPE)
         if scope is not None and scope != self.terms.scope_digest:  # CobaltCore's credentials record no scope
@@ -176,7 +199,7 @@ class Generations(Overlap):
     @property
     def due(self) -> bool:
         """True if a rotation is due, by the rules of `Overlap.due` or because the live credential lacks a new role."""
-        has_new_role = bool(self.terms.roles - self._live_roles)
+        has_new_role = not self.terms.names_roles and bool(self.terms.roles - self.live_roles)
         if has_new_role and not self.terms.role_is_pending:
             return True
         return super().due
@@ -209,8 +232,10 @@ class Generations(Overlap):
         return kept
 
     def is_unusable(self, number: int) -> bool:
-        """True if the credential was deleted in Keystone, has lost its Secret, or has expired."""
-        if number in self.credentials and korc.vanished(self.credentials[number]):
+        """True if the credential was deleted in Keystone, lacks its Secret or an import, or is expired or outdated."""
+        if number not in self.credentials:
+            return False
+        if korc.vanished(self.credentials[number]) or self._has_other_restriction(number) or self._lacks_import(number):
             return True
         return super().is_unusable(number)
 
@@ -256,6 +281,8 @@ class Generations(Overlap):
 
         child = self.credentials[number]
         korc_has_looked = korc.idle(child) or bool(korc.http_status(korc.latest_message(child)))
+        if self._lacks_import(number) and _awaits_only_imports(child):
+            korc_has_looked = True
         may_work = self.has_secret(number) and not self._is_gone(number) and not self.expired(number)
         return Origin.UNCHECKED if may_work and not korc_has_looked else Origin.RESTORED
 
@@ -267,6 +294,22 @@ class Generations(Overlap):
         resource = child.spec.get("resource") or {}
         made_for = _UID.search(resource.get("description", ""))
         return made_for is not None and made_for[0] != self.seen.uid  # CobaltCore records no uid
+
+    def _has_other_restriction(self, number: int) -> bool:
+        ordered = self.terms.restriction.text if self.terms.restriction else ""
+        return self.credentials[number].metadata.annotations.get(RESTRICTION, "") != ordered
+
+    def _lacks_import(self, number: int) -> bool:
+        """True if K-ORC has not made the credential, and cannot, because one of its imports is gone or has failed."""
+        credential = self.credentials[number]
+        if credential.status.id:
+            return False
+        children = self.terms.children
+        for kind, name in references(credential):
+            child = children.own(kind, name.removeprefix(children.marks.prefix), self.seen)
+            if child is None or child.deleting or korc.terminal_error(child) or korc.pending_external(child):
+                return True
+        return False
 
     def _is_gone(self, number: int) -> bool:
         child = self.credentials.get(number)
@@ -280,12 +323,18 @@ class Generations(Overlap):
         return korc.conflicts(self.credentials[number])
 
     @property
-    def _live_roles(self) -> frozenset[str]:
+    def live_roles(self) -> frozenset[str]:
         """Returns the ids of the roles that the live credential was made with."""
         child = self.credentials.get(self.live)
         if child is None or ROLES not in child.metadata.annotations:
             return self.terms.roles  # see `legacy.record_roles`
         return frozenset(child.metadata.annotations[ROLES].split(","))
+
+
+def _awaits_only_imports(credential: Child) -> bool:
+    """True if K-ORC has searched Keystone for the credential in vain, and now waits for an import to create it."""
+    message = korc.latest_message(credential)
+    return " User/" not in message and (" Role/" in message or " Service/" in message)
 
 
 def failed(credential: Child) -> bool:

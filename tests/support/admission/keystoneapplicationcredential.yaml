@@ -56,6 +56,18 @@ create:
   - {case: a grace period of 65 bytes, set: {spec.rotation.gracePeriod: !times [65, "1"]}, refused: Too long, field: spec.rotation.gracePeriod}
   - {case: a grace period as long as the interval, set: {spec.rotation: {interval: 24h}}, refused: set gracePeriod too, field: spec.rotation}
   - {case: a grace period longer than the interval, set: {spec.rotation: {interval: 1h, gracePeriod: 61m}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.rotation}
+  # roles and accessRules
+  - {case: roles and a rule, set: {spec.roles: [reader], spec.accessRules: [&rule {service: compute, method: GET, path: "/v2.1/servers/**"}]}, admitted: true, reads: {spec.roles: [reader], spec.accessRules: [*rule]}}
+  - {case: an empty list of roles, set: {spec.roles: []}, refused: at least 1 items, field: spec.roles}
+  - {case: a role twice, set: {spec.roles: [reader, reader]}, refused: Duplicate value, field: "spec.roles[1]"}
+  - {case: a role of 65 bytes, set: {spec.roles: [!times [65, a]]}, refused: Too long, field: "spec.roles[0]"}
+  - {case: an empty list of rules, set: {spec.accessRules: []}, refused: at least 1 items, field: spec.accessRules}
+  - {case: a rule twice in other letters, set: {spec.accessRules: [*rule, {<<: *rule, path: "/v2.1/Servers/**"}]}, refused: accessRules has a rule twice, field: spec.accessRules}
+  - {case: a rule without a path, set: {spec.accessRules: [{service: compute, method: GET}]}, refused: Required value, field: "spec.accessRules[0].path"}
+  - {case: a method that Keystone lacks, set: {spec.accessRules: [{<<: *rule, method: TRACE}]}, refused: Unsupported value, field: "spec.accessRules[0].method"}
+  - {case: a service type with a space, set: {spec.accessRules: [{<<: *rule, service: a b}]}, refused: should match, field: "spec.accessRules[0].service"}
+  - {case: a relative path in a rule, set: {spec.accessRules: [{<<: *rule, path: servers}]}, refused: should match, field: "spec.accessRules[0].path"}
+  - {case: a path of 129 bytes in a rule, set: {spec.accessRules: [{<<: *rule, path: !times [128, a, /]}]}, refused: Too long, field: "spec.accessRules[0].path"}
   # secret
   - {case: every format, set: {spec.secret: &secret {cloudName: "my cloud", formats: [Env, CloudConf], caFile: /etc/ca}}, admitted: true, reads: {spec.secret: *secret}}
   - {case: a format twice, set: {spec.secret: {formats: [Env, Env]}}, refused: Duplicate value, field: "spec.secret.formats[1]"}

@@ -1,0 +1,131 @@
+"""Decides on the imports of a restricted credential, and reports why Keystone does not make it.
+
+Only Keystone can decide whether a user has a role, because roles imply others. So the order asks for the credential,
+and reports the refusal. For the same reason it asks for a new one when any ordered role is removed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from workflows.api.kinds import KORC_ROLE
+from workflows.children.removal import Removing, decide_removal
+from workflows.children.state import ChildState, Phase, blocking, writes_of
+from workflows.keystone import korc
+from workflows.keystone.child import decide_child
+from workflows.keystone.declared import ROLES as ROLE_IMPORTS
+from workflows.keystone.declared import SERVICES
+from workflows.logins.generations import ROLES, Generations
+from workflows.logins.restriction import IMPORT, ORDER_GENERATION, RESTRICTION, lacks_role, references
+from workflows.reconcile.decision import Act, Write, patch, write
+from workflows.reconcile.observed import Body, reference_to
+
+CHILDREN = (ROLE_IMPORTS, SERVICES)
+
+DROPPED = (
+    "spec.roles and spec.accessRules have vanished without an edit, as they do under the CRD of release 0.2.0. No"
+    " unrestricted credential is made. Apply the order with these fields again, or raise spec.credentialGeneration to"
+    " get a credential without them."
+)
+
+
+def was_dropped(generations: Generations) -> bool:
+    """True if the order has lost its restriction although its spec was never edited, because a CRD has pruned it."""
+    restriction = generations.terms.restriction
+    if restriction is None or restriction.text:
+        return False
+    current = (child for number, child in generations.credentials.items() if number >= generations.live)
+    return str(restriction.order_generation) in (child.metadata.annotations.get(ORDER_GENERATION) for child in current)
+
+
+def await_imports(generations: Generations, number: int) -> ChildState | None:
+    """Creates the imports of the new generation `number`. Returns None once all have resolved."""
+    states = [_decide_import(generations, body) for body in generations.imports(number).all]
+    worst = blocking(states)
+    if worst is None:
+        return None
+    state = replace(worst, message=f"Generation {number} cannot be made yet. {worst.message}", writes=writes_of(states))
+    if state.phase is not Phase.FAILED:
+        return state
+    if generations.live and not generations.defect:
+        return replace(state, phase=Phase.WAITING)  # an outage fails a search too, and the live generation is right
+    return _with_live(generations, state)
+
+
+def _decide_import(generations: Generations, body: Body) -> ChildState:
+    state = decide_child(body, generations.terms.children.marks, generations.seen)
+    child = state.child
+    if child is None or child.deleting or state.ready or state.phase is Phase.REFUSED:
+        return state
+    if korc.vanished(child):  # another role or service may have taken its place
+        return replace(state, phase=Phase.WAITING, writes=(write(Act.DELETE, body),))
+
+    filter_ = korc.import_filter(child)
+    if child.kind == KORC_ROLE:
+        sought, field = f"role {filter_.get('name')!r}", "spec.roles"
+    else:
+        sought, field = f"service of the type {filter_.get('type')!r}", "spec.accessRules"
+    if korc.pending_external(child):
+        message = f"K-ORC finds no {sought} in Keystone. Correct {field}, or ask the platform team to add it."
+    elif korc.AMBIGUOUS in korc.latest_message(child):
+        message = f"Keystone has more than one {sought}. Remove it from {field}, or ask the platform team to keep one."
+    else:
+        return state
+    return ChildState(phase=Phase.FAILED, message=message, writes=state.writes)
+
+
+def refusal(generations: Generations, number: int) -> ChildState | None:
+    """Returns the failed state if the user lacks a role of generation `number`. K-ORC keeps trying by itself."""
+    restriction = generations.terms.restriction
+    if restriction is None or not lacks_role(generations.credentials[number]):
+        return None
+    message = (
+        f"Keystone refuses generation {number}, because {generations.terms.holder} lacks a role in spec.roles"
+        f" ({', '.join(restriction.roles)}). Order that role with a KeystoneRoleAssignment, or correct spec.roles."
+    )
+    return _with_live(generations, ChildState(phase=Phase.FAILED, message=message))
+
+
+def _with_live(generations: Generations, state: ChildState) -> ChildState:
+    """Adds to the message what is wrong with the credential that clients have meanwhile."""
+    if not generations.live:
+        return state
+    defect = generations.defect or "stays delivered, but its tokens lack that role too"
+    return replace(state, message=f"{state.message} Generation {generations.live} {defect}.")
+
+
+def record(generations: Generations) -> tuple[Write, ...]:
+    """Keeps the annotations of the restricted credentials up to date.
+
+    The live one records each role that is bound later, so that its removal is noticed too. A refused one records the
+    roles of now, and that write makes K-ORC try again at once.
+    """
+    series = generations.terms
+    if series.restriction is None or not series.restriction.text:
+        return ()
+    writes = []
+    for number, child in generations.credentials.items():
+        annotations = child.metadata.annotations
+        if child.deleting or RESTRICTION not in annotations or number < generations.live:
+            continue
+        wanted = {ORDER_GENERATION: str(series.restriction.order_generation)}
+        if number == generations.live and series.names_roles:
+            wanted[ROLES] = ",".join(sorted(series.roles | generations.live_roles))
+        elif lacks_role(child):
+            wanted[ROLES] = series.role_list
+        if not wanted.items() <= annotations.items():
+            writes.append(patch(reference_to(child), {"metadata": {"annotations": wanted}}))
+    return tuple(writes)
+
+
+def decide_unused(generations: Generations, wanted: int) -> Removing:
+    """Removes the imports that no credential refers to, and that the next generation does not need."""
+    children = generations.terms.children
+    used = {name for child in generations.credentials.values() for _, name in references(child)}
+    if wanted != generations.live:
+        used |= {body["metadata"]["name"] for body in generations.imports(wanted).all}
+
+    def keeps(name: str) -> bool:
+        return name in used or not name.startswith(children.name(IMPORT))
+
+    return decide_removal(CHILDREN, children.marks, children.plane, generations.seen, keeps)
