@@ -234,8 +234,7 @@ def _childless(inventory: Inventory, planes: list[ControlPlane], registry: Regis
     with_children = {
         owned.order.uid
         for owned in inventory.children
-        # The import of a role, group or domain grants nothing.
-        if owned.order and owned.child.kind.group == KORC_GROUP and owned.child.kind not in imports.BY_NAME
+        if owned.order and owned.child.kind.group == KORC_GROUP and not imports.grants_nothing(owned)
     }
     for order in inventory.orders:
         if order.uid in with_children or order.control_plane not in keys or not inventory.is_serving(order):

@@ -40,6 +40,13 @@ def is_existing_project(owned: Owned) -> bool:
     return owned.ref.kind == kinds.KEYSTONE_PROJECT.kind and bool(owned.child.spec.get("import"))
 
 
+def grants_nothing(owned: Owned) -> bool:
+    """True for the import of a role, group or domain, and for that of the service in a credential's access rule."""
+    if owned.child.kind == kinds.KORC_SERVICE:
+        return owned.ref.kind == kinds.KEYSTONE_APPLICATION_CREDENTIAL.kind
+    return owned.child.kind in BY_NAME
+
+
 def by_name(children: Sequence[Owned]) -> Iterator[tuple[str, Owned]]:
     """Yields each import of a role, group or domain that has found its name, with the noun."""
     for owned in children:

@@ -1,7 +1,7 @@
-"""Finds a CRD of KeystoneProject that is older than the programs.
+"""Finds the CRDs that are older than the programs.
 
-An API server drops the fields that a CRD lacks. An order with `deletionPolicy: Retain` would be accepted from a GitOps
-tool, and its project would be deleted with it.
+An API server drops the fields that a CRD lacks, and a GitOps tool does not notice. Without some fields an order does
+more than was ordered: it deletes its project, or its credential has all of the user's rights.
 """
 
 from __future__ import annotations
@@ -11,20 +11,35 @@ from contextlib import suppress
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.cli.doctor.check import Check, warn
-from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_PROJECT
 
-_FIELDS = ("deletionPolicy", "existing")
+_PROTECTING = (
+    (
+        KEYSTONE_PROJECT,
+        ("deletionPolicy", "existing"),
+        "Retain is dropped from new orders, and deleting such an order deletes its project",
+    ),
+    (
+        KEYSTONE_APPLICATION_CREDENTIAL,
+        ("roles", "accessRules"),
+        "an order with these fields gets a credential with all of its user's rights",
+    ),
+)
+"""Each kind with the fields that protect something, and the consequence of their loss."""
 
 
 async def checks(area: str, cluster: Cluster, remedy: str) -> list[Check]:
-    """Warns if the cluster's CRD lacks a field that keeps a project. Another check reports a CRD that is missing."""
-    with suppress(ClusterError, KeyError):
-        schema = (await cluster.schemas(KEYSTONE_PROJECT))[f"io.c5c3.{KEYSTONE_PROJECT.version}.KeystoneProject"]
-        known = schema["properties"]["spec"]["properties"]
-        if missing := [f"spec.{field}" for field in _FIELDS if field not in known]:
-            text = (
-                f"the CRD of KeystoneProject on cluster {cluster.name or 'management'} lacks {' and '.join(missing)},"
-                " so Retain is dropped from new orders, and deleting such an order deletes its project"
-            )
-            return [warn(area, text, f"{remedy}; then apply the orders again")]
-    return []
+    """Warns of each CRD of the cluster that lacks such a field. Another check reports a CRD that is missing."""
+    warnings = []
+    with suppress(ClusterError):
+        schemas = await cluster.schemas(KEYSTONE_PROJECT)  # those of the whole API group
+        for kind, fields, consequence in _PROTECTING:
+            with suppress(KeyError):
+                known = schemas[f"io.c5c3.{kind.version}.{kind.kind}"]["properties"]["spec"]["properties"]
+                if missing := [f"spec.{field}" for field in fields if field not in known]:
+                    text = (
+                        f"the CRD of {kind.kind} on cluster {cluster.name or 'management'} lacks"
+                        f" {' and '.join(missing)}, so {consequence}"
+                    )
+                    warnings.append(warn(area, text, f"{remedy}; then apply the orders again"))
+    return warnings

@@ -384,12 +384,13 @@
             each child. If K-ORC has reported nothing, check that its Deployment runs.
         CredentialFailed:
           meaning: >-
-            Keystone refuses the user's login or the next credential, or a replaced credential is not revoked after
-            three minutes.
+            Keystone refuses the user's login or the next credential, a role or service type in the spec cannot be
+            used, or a replaced credential is not revoked after three minutes.
           who: tenant
           help: >-
+            If the message names `spec.roles` or `spec.accessRules`, follow it; the order then goes on by itself.
             If Keystone refuses the login, give the KeystoneUser a new password: `c5c3-orders rotate ksuser/NAME -n
-            {namespace}`. If it refuses the next credential, correct the field that its answer objects to, and raise
+            {namespace}`. If it gives another cause for refusing the next credential, correct that field, and raise
             `spec.credentialGeneration`. If the user is disabled, or a revocation is stuck, ask the platform team.
         CredentialError: *error
     - conditions: [DeliveryReady]
