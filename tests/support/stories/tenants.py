@@ -132,6 +132,15 @@ class Tenants(KeystoneStory):
         await self.is_rotated("credential")
         await self.is_rotated("user")
 
+    @event("the credential is restricted to {}", "member", "reader", "a request", "nothing", weight=2)
+    async def credential_is_restricted(self, to: str) -> None:
+        if not self.keystone.list("Service", {"type": "compute"}):
+            self.keystone.create("Service", {"name": "nova", "type": "compute"}, INSTALLATION)
+        roles = [to] if to in ("member", "reader") else None
+        rules = [{"service": "compute", "method": "GET", "path": "/v2.1/servers"}] if to == "a request" else None
+        if await self.world.find(ref := self.part("one", "credential")) is not None:
+            await self.edit(ref, roles=roles, accessRules=rules)
+
     @event("the credential's grace period is set to zero")
     async def grace_ends(self) -> None:
         if await self.world.find(ref := self.part("one", "credential")) is not None:
@@ -222,6 +231,11 @@ class Tenants(KeystoneStory):
             if served and REGISTRY[ref.kind].delivers and not self.changed:
                 assert auth, f"{ref.name!r} is Ready without a credential"
                 assert self._token(auth), f"{ref.name!r} is Ready, and its credential is refused"
+                if ref.kind == CREDENTIAL:
+                    made = self.keystone.rows[auth["application_credential_id"]].fields
+                    assert made.get("accessRules") == live["spec"].get("accessRules"), "it has other access rules"
+                    roles = sorted(self.keystone.token_for(auth).roles)
+                    assert roles == live["spec"].get("roles", roles), "it has other roles"
 
     async def auth(self, ref: OrderRef) -> dict[str, str]:
         secret = await self.admin.get(SECRET, ref.namespace, f"{ref.name}-credentials")

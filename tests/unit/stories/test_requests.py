@@ -34,7 +34,7 @@ EXPECTED = {
     "KeystoneProject": Requests(13, 5, 16),
     "KeystoneUser": Requests(29, 14, 23),
     "KeystoneRoleAssignment": Requests(21, 12, 27),
-    "KeystoneApplicationCredential": Requests(36, 22, 39),
+    "KeystoneApplicationCredential": Requests(38, 24, 40),
     "KeystoneService": Requests(59, 24, 41),
     "KeystoneCatalogEntry": Requests(38, 7, 19),
     "MariaDBDatabase": Requests(38, 13, 27),
