@@ -289,7 +289,8 @@ def describe(settings: type[BaseSettings]) -> str:
     lines = []
     for name, field in settings.model_fields.items():
         default = str(field.default).lower() if isinstance(field.default, bool) else field.default
-        lines.append(f"  {PREFIX}{name.upper()}" + ("" if default is None else f" (default: {default})"))
+        head = f"{PREFIX}{name.upper()}" + ("" if default is None else f" (default: {default})")
+        lines += textwrap.wrap(head, 80, initial_indent="  ", subsequent_indent="      ", break_on_hyphens=False)
         lines += [f"      {line}" for line in textwrap.wrap(field.description or "", 74)]
     return "\n".join(lines)
 

@@ -77,7 +77,7 @@ def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | N
         cause = f"begins with {adoption.INTERIM!r}, which is reserved for resources that are being created"
         return ChildState(phase=Phase.COLLISION, message=f"The name of {probed.wording.named} {cause}. {remedy}")
 
-    if probed.child["kind"] == KORC_PROJECT.kind and len(name) > LONGEST_PROJECT_NAME:
+    if probed.child["kind"] == KORC_PROJECT and len(name) > LONGEST_PROJECT_NAME:
         cause = f"has more than {LONGEST_PROJECT_NAME} characters, which is Keystone's limit"
         return ChildState(phase=Phase.REFUSED, message=f"The name of {probed.wording.named} {cause}. {remedy}")
 
