@@ -42,15 +42,49 @@ async def violations(stage: Stage, bundles: list[Bundle], foreign: list[Foreign]
         for place, rows in places.items()
     }
     for bundle in bundles:
+        if bundle.lasting:
+            found += _kept(bundle, places)
+            ours = _without_kept(bundle, ours)
         works = [await clients.visit(order) for order in bundle.orders if order.body["kind"] in DELIVERING]
         if bundle.state is State.ABSENT:
             found += _left_over(bundle.name, ours)
         elif not bundle.contested:
             found += _as_ordered(bundle, ours)
+            found += _described(bundle, places)
             found += [] if all(works) else [Violation("missing", f"a delivered login of {bundle.name} does not work")]
     if not any(bundle.contested and bundle.state is not State.ABSENT for bundle in bundles):
         found += _left_over("c5c3-new-", {place: ours[place] for place in ("users", "services")})
     return found + [Violation("outlived", f"a login of {id_} works after its deletion") for id_ in clients.outlived]
+
+
+def _kept(bundle: Bundle, places: Places) -> Iterator[Violation]:
+    """A lasting tenant's project keeps its id, and the role that its group was given by hand."""
+    if not bundle.kept_id:
+        return
+    ids = [row["id"] for row in places["projects"] if row["name"] == bundle.name]
+    if ids != [bundle.kept_id]:
+        yield Violation("missing", f"the project {bundle.name} had the id {bundle.kept_id}, and now has {ids}")
+    if bundle.cluster == "target" and _grant_by_hand(bundle) not in places["group grants"]:
+        yield Violation("foreign", f"the group has lost the role on {bundle.name} that it was given by hand")
+
+
+def _without_kept(bundle: Bundle, places: Places) -> Places:
+    return {
+        **places,
+        "projects": [row for row in places["projects"] if row["name"] != bundle.name],
+        "group grants": [row for row in places["group grants"] if row != _grant_by_hand(bundle)],
+    }
+
+
+def _grant_by_hand(bundle: Bundle) -> Object:
+    return {"name": bundle.name, "role": "member"}
+
+
+def _described(bundle: Bundle, places: Places) -> Iterator[Violation]:
+    wanted = bundle.project.spec.get("description") if bundle.sort == "tenant" else None
+    for row in places["projects"]:
+        if wanted and row["name"] == bundle.name and row["description"] != wanted:
+            yield Violation("missing", f"{bundle.name} has the description {row['description']!r}, not {wanted!r}")
 
 
 def _by_hand(row: Object) -> bool:
@@ -119,7 +153,7 @@ def _left_over(name: str, places: Places) -> list[Violation]:
 def _as_ordered(bundle: Bundle, places: Places) -> Iterator[Violation]:
     spec = bundle.first.body["spec"]
     counts = {
-        "tenant": {"users": 1, "projects": 1, "application credentials": 1, "backups": 2},
+        "tenant": {"users": 1, "projects": 0 if bundle.lasting else 1, "application credentials": 1, "backups": 2},
         "service": {"users": 1, "projects": 1, "services": 1, "backups": 1},
         "entry": {"services": 1},
         "database": {"schemas": 1, "OpenBao roles": 1},

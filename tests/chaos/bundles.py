@@ -29,6 +29,8 @@ class State(Enum):
 class Bundle:
     """contested  people make resources of its name by hand, so it need not become Ready
     backup     its orders as they once were, by workflow id
+    lasting    a tenant whose project outlives its orders: a retained one, or on the target cluster one made by hand
+    kept_id    the id of that project, once it is known
     """
 
     sort: str
@@ -38,10 +40,18 @@ class Bundle:
     contested: bool
     state: State = State.ABSENT
     backup: dict[str, Object] = field(default_factory=dict)
+    lasting: bool = False
+    kept_id: str = ""
 
     @property
     def first(self) -> Placed:
         return self.orders[0]
+
+    @property
+    def project(self) -> Ordered:
+        """A tenant's KeystoneProject."""
+        (order,) = [each for each in self.orders if isinstance(each, Ordered) and each.kind == "KeystoneProject"]
+        return order
 
     def edit(self, dice: random.Random) -> None:
         """Changes the specs. The caller applies them."""
@@ -51,10 +61,12 @@ class Bundle:
             self.first.account["roles"] = dice.sample(("member", "reader"), dice.randint(1, 2))
         elif self.sort == "entry":
             self.first.spec["endpoints"] = endpoints(*interfaces, host=f"host-{dice.randrange(3)}.example.org")
+        elif self.sort == "tenant" and not self.project.spec.get("existing"):
+            self.project.spec["description"] = f"edition {dice.randrange(3)}"
 
 
 def bundles(stage: Stage, stem: str) -> list[Bundle]:
-    """Each sort on each cluster where it lives, and once more as a contested one."""
+    """Each sort on each cluster where it lives, once more as a contested one, and two lasting tenants."""
     ground = Estate(stage, CP.namespace, openbao.connection(stage.stack).client())
 
     def orders(sort: str, name: str, cluster: str, number: int) -> list[Placed]:
@@ -84,4 +96,8 @@ def bundles(stage: Stage, stem: str) -> list[Bundle]:
             cluster = "target" if number == 1 and sort != "service" else "management"
             name = f"{stem}{sort}{number}"
             made.append(Bundle(sort, name, cluster, orders(sort, name, cluster, number), contested=number == 2))
+    for number, cluster in ((3, "management"), (4, "target")):
+        name = f"{stem}tenant{number}"
+        made.append(Bundle("tenant", name, cluster, orders("tenant", name, cluster, number), False, lasting=True))
+        made[-1].project.spec["deletionPolicy"] = "Retain"
     return made

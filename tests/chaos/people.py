@@ -70,6 +70,7 @@ class People:
             self.done["met a fault"] += 1
 
     async def place(self, bundle: Bundle) -> None:
+        await self._bring_project_along(bundle)
         bundle.state = State.PLACED
         bodies = [order.body for order in bundle.orders]
         await kube.apply(self.stage.stack, bundle.cluster, self._dice.sample(bodies, len(bodies)))
@@ -77,6 +78,24 @@ class People:
             first = bundle.first
             where = (bundle.cluster, first.resource, first.namespace, first.name)
             await kube.patch(self.stage.stack, *where, {"spec": first.body["spec"]})
+
+    async def _bring_project_along(self, bundle: Bundle) -> None:
+        """Before a lasting tenant orders again, the plane allows the project that it has in Keystone."""
+        if not bundle.lasting or bundle.state is not State.ABSENT:
+            return
+        keystone = self.stage.keystone
+        rows = await keystone.projects(name=bundle.name)
+        if bundle.cluster == "target":
+            fields = {"name": bundle.name, "domain_id": "default", "description": "by hand", "tags": ["theirs"]}
+            rows = rows or [await keystone.create("projects", **fields)]
+            if not bundle.kept_id:
+                (group,), (role,) = await keystone.groups(planes.GROUP), await keystone.roles("member")
+                await keystone.request("PUT", f"/projects/{rows[0]['id']}/groups/{group['id']}/roles/{role['id']}")
+                self.foreign.append(Foreign("projects", rows[0]["id"], rows[0]))
+        if rows:
+            bundle.kept_id = bundle.kept_id or rows[0]["id"]
+            bundle.project.spec = {"existing": True}
+            await self.relist(everybody=True)
 
     async def edit(self, bundle: Bundle) -> None:
         bundle.edit(self._dice)
@@ -105,6 +124,8 @@ class People:
         is_new, bundle.state = bundle.state is State.PLACED, State.LEAVING if live else State.ABSENT
         if is_new:
             bundle.backup = live
+        if bundle.lasting and not bundle.kept_id:
+            bundle.kept_id = live.get(bundle.project.workflow_id, {}).get("status", {}).get("projectID", "")
         for order in self._dice.sample(bundle.orders, len(bundle.orders)):
             await order.delete()
         return is_new
@@ -113,6 +134,7 @@ class People:
         """Restores the deleted orders as Velero does by default: with their finalizers and without status."""
         if not bundle.backup:
             return False
+        await self._bring_project_along(bundle)
         bundle.state = State.PLACED
         where = (self.stage.stack, bundle.cluster)
         for order in (each for each in bundle.orders if each.workflow_id in bundle.backup):
@@ -126,6 +148,10 @@ class People:
     async def relist(self, _bundle: Bundle | None = None, *, everybody: bool = False) -> None:
         """Takes team-a off one of the plane's lists, or puts it back on all."""
         entries, services = list(planes.managed(self.stage.stack).spec["namespaceAssignments"]), ["team-a", "team-b"]
+        for number, cluster in ((0, "management"), (2, "target")):
+            kept = [each for each in self.bundles if each.kept_id and each.cluster == cluster]
+            projects = [{"name": each.name, "domainName": "Default", "id": each.kept_id} for each in kept]
+            entries[number] = {**entries[number], "allowedProjects": projects}
         match 9 if everybody else self._dice.randrange(9):
             case 0:
                 del entries[0]
@@ -133,6 +159,8 @@ class People:
                 del entries[2]
             case 2:
                 del services[0]
+            case 3:
+                del entries[self._dice.choice((0, 2))]["allowedProjects"]
         spec = {"namespaceAssignments": entries, "korc": {"serviceRegistrations": {"allowedNamespaces": services}}}
         await kube.patch(self.stage.stack, "management", PLANES, CP.namespace, CP.name, {"spec": spec})
 
@@ -170,6 +198,13 @@ class People:
             fields["password"] = password = secrets.token_hex(8)
         row = await self.stage.keystone.create(collection, name=bundle.name, description="by hand", **fields)
         self.foreign.append(Foreign(collection, row["id"], row, password))
+
+    async def give_up_project(self, bundle: Bundle) -> None:
+        """Deletes the project that a lasting tenant has left, and takes it off the plane."""
+        for row in await self.stage.keystone.projects(name=bundle.name):
+            await self.stage.keystone.delete("projects", row["id"])
+        bundle.kept_id = ""
+        await self.relist(everybody=True)
 
     async def remove(self, made: Foreign) -> None:
         self.foreign.remove(made)

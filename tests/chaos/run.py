@@ -133,4 +133,7 @@ class Run:
             return found
         for made in list(self.people.foreign):
             await self.people.remove(made)
+        for bundle in self.bundles:
+            if bundle.lasting:
+                await self.people.give_up_project(bundle)
         return []

@@ -47,6 +47,9 @@ async def test_chaos_auditor_reports_violations_that_were_planted_on_purpose(rea
     await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"CREATE DATABASE {absent.name}", ()))
     assert await found() == {"left over"}
     await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"DROP DATABASE {absent.name}", ()))
+    named["tenant4"].kept_id = "0" * 32  # Keystone has neither that project nor its group's role
+    assert await found() == {"missing", "foreign"}
+    named["tenant4"].kept_id = ""
     await keystone.delete("endpoints", (await keystone.endpoints(service["id"]))[0]["id"])
     assert await found() == {"missing"}
     await keystone.delete("services", theirs.id)
