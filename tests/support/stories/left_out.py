@@ -17,7 +17,7 @@ class LeftOut:
     """One limit.
 
     test   the name of the test that plays it
-    event  a pattern for the beginning of the events that are skipped. Without it, an invariant makes an exception
+    event  a pattern for the beginning of the events that are skipped. An invariant can also make an exception
            while this entry is in the story's `left_out`
     when   whether they are skipped in the story's present state
     """
@@ -48,11 +48,22 @@ def _deletes_a_service(story: Any) -> bool:
 
 
 def _successor_lacks_finalizer(story: Any) -> bool:
-    """True if the role assignment 'one' has no finalizer yet, and an earlier order of that name has left children."""
-    order = story.admin.objects.get(("keystoneroleassignments", story.tenant, "one"))
-    labels = (live["metadata"].get("labels") or {} for live in story.admin.objects.values())
-    has_children = any(each.get("c5c3.io/keystoneroleassignment-name") == "one" for each in labels)
-    return order is not None and not order["metadata"].get("finalizers") and has_children
+    """True if an order has no finalizer yet, and an earlier order of its name has left children."""
+    metas = [(live["kind"], live["metadata"]) for live in story.admin.objects.values()]
+    labels = {label for _, meta in metas for label in (meta.get("labels") or {}).items()}
+    return any(
+        (f"c5c3.io/{kind.lower()}-name", meta["name"]) in labels for kind, meta in metas if not meta.get("finalizers")
+    )
+
+
+def _has_restored_finalizer(story: Any) -> bool:
+    """True if a restore has set K-ORC's finalizer on a User or Project that manages its resource."""
+    return any(
+        entry["manager"] == "velero" and "openstack.k-orc.cloud/" in str(entry)
+        for live in story.admin.objects.values()
+        if live["kind"] in ("User", "Project") and "resource" in live["spec"]
+        for entry in live["metadata"]["managedFields"]
+    )
 
 
 LATE_404 = LeftOut(
@@ -77,12 +88,35 @@ LATE_ENDPOINT = LeftOut(
 )
 DELETED_BEFORE_FINALIZER = LeftOut(
     "test_role_ends_although_the_successor_of_a_stripped_order_is_deleted_before_its_finalizer",
-    event="the order 'one' is deleted",
+    event="the order '(one|two)' is deleted",
     when=_successor_lacks_finalizer,
+)
+RESTORED_CHILD_DELETED = LeftOut(
+    "test_order_can_be_deleted_after_its_restored_child_was_deleted_by_hand",
+    event="somebody deletes the K-ORC ",
+    when=_has_restored_finalizer,
 )
 REMADE_BY_KORC = LeftOut("test_user_that_korc_3_has_made_again_ends_with_its_order")
 DROPPED_BY_NAME = LeftOut("test_foreign_schema_stays_although_the_database_of_its_name_is_deleted_by_hand")
 GRANTED_BY_NAME = LeftOut("test_order_does_not_open_a_schema_that_has_replaced_its_own")
 USER_OVERWRITTEN = LeftOut("test_foreign_broker_user_with_the_name_of_an_undeclared_child_stays")
+DISABLED_DURING_WRITE = LeftOut(
+    "test_user_that_is_disabled_in_the_middle_of_a_rotation_stays_disabled",
+    event="the administrator disables the user",
+    when=lambda story: story.user_is_being_written(),
+)
+UNNOTICED_CHANGE = LeftOut("test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync")
+RESTORED_PASSWORD = LeftOut("test_order_with_a_restored_password_is_ready_only_if_that_works")
+RESTORED_LOGIN = LeftOut("test_korc_sends_no_former_password_after_a_restore")
+LATER_CREDENTIAL = LeftOut("test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order")
+FINALIZER_REMOVED = LeftOut("test_role_ends_with_an_order_whose_finalizer_is_removed_by_hand")
+RESTRICTED_ADMIN = LeftOut("test_revoked_credential_stays_dead_although_the_admin_could_not_delete_it")
+RESTORED_WHILE_REVOKED = LeftOut(
+    "test_restore_gives_a_revoked_namespace_no_access",
+    event="the user is lost and restored",
+    when=lambda story: story.revocations.requested,
+)
+RESTRICTED_AFTER_404 = LeftOut("test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404")
+STATE_NOT_REPORTED = LeftOut("test_undo_enables_a_user_whose_state_korc_has_reported_late")
 
 ALL = frozenset(each for each in list(globals().values()) if isinstance(each, LeftOut))

@@ -17,6 +17,7 @@ from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD, INSTA
 from tests.support.fakes.routing_korc import AUTHORITY, INTERFACES, RoutingKorc
 from tests.support.fakes.rules import V2_6
 from tests.support.runner import Runner
+from tests.support.stories import left_out
 from tests.support.stories.story import event, ready
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.world import World
@@ -108,7 +109,9 @@ _CHANGES = {
     "an application credential": {"login": "credential"},
     "a password": {"login": "password"},
 }
-_INHERITED = ("keystone_stops", "keystone_answers", "korc_restarts", "service_is_placed")
+_NOT_ALLOWED = "is not allowed for managing additional application credentials"
+_INHERITED = ("keystone_stops", "keystone_answers", "korc_restarts", "service_is_placed", "is_revoked", "is_given_back",
+              "rehearsal_is_planned", "is_resynced")  # fmt: skip
 
 
 class EditedPlane(ServedPlane):
@@ -116,10 +119,11 @@ class EditedPlane(ServedPlane):
 
     The tenant `one` exists throughout, so the plane always has children.
 
-    right    the settings of the last version without a mistake
-    applied  those of the present version
-    worked   the orders whose Secret has logged in
-    probes   the plane is reconciled in the next turn, even if it is Ready and has no date
+    right      the settings of the last version without a mistake
+    applied    those of the present version
+    worked     the orders whose Secret has logged in
+    undeleted  the ids of the application credentials that the admin was not allowed to delete
+    probes     the plane is reconciled in the next turn, even if it is Ready and has no date
     """
 
     def __init__(self, korc: str = V2_6, real: World | None = None) -> None:
@@ -128,6 +132,7 @@ class EditedPlane(ServedPlane):
         self.applied = dict(_RIGHT)
         self.namespaces = [self.tenant]
         self.worked: set[OrderRef] = set()
+        self.undeleted: set[str] = set()
         self.probes = True
         self.serve()
 
@@ -140,6 +145,13 @@ class EditedPlane(ServedPlane):
     async def others_act(self) -> None:
         await super().others_act()
         self.probes = False
+        is_restricted = self.right["login"] == "credential"
+        if left_out.RESTRICTED_AFTER_404 in self.left_out and is_restricted and self._second_deletion_is_refused():
+            await self.is_changed("a password")  # the remedy
+
+    def _second_deletion_is_refused(self) -> bool:
+        adopters = (live for (_, _, name), live in self.admin.objects.items() if name.endswith("-adopter-probe"))
+        return any(_NOT_ALLOWED in str(live.get("status")) for live in adopters)
 
     @classmethod
     def _events(cls) -> list[Any]:
@@ -280,7 +292,7 @@ class EditedPlane(ServedPlane):
         assert all(row.maker == INSTALLATION for row in self.second.rows.values()), "the second Keystone was written to"
         for ref in self.all_refs():
             fault = await self._fault_of_secret(ref)
-            if await self._is_leaving(ref):
+            if await self._is_leaving(ref) or await self._is_locked_out():
                 self.worked.discard(ref)
             elif fault:
                 assert ref not in self.worked, f"the Secret of {ref.name!r} has worked, and now {fault}"
@@ -290,6 +302,7 @@ class EditedPlane(ServedPlane):
     async def holds_in_the_end(self) -> None:
         await super().holds_in_the_end()
         assert await self.reason() == "AdminCredentialReady", await self.message()
+        assert not self.undeleted & self.keystone.rows.keys(), "a revoked credential was never deleted"
         for ref in self.refs("one"):
             assert ready(await self.world.live(ref)), await reported(self, ref)
             if REGISTRY[ref.kind].delivers:
@@ -297,6 +310,20 @@ class EditedPlane(ServedPlane):
                 cloud = yaml.safe_load(values["clouds.yaml"])["clouds"][self.right["cloud"]]
                 delivered = (cloud["auth"]["auth_url"], cloud["endpoint_type"], values["cacert"])
                 assert delivered == (self.right["url"], self.right["interface"], self.right["authority"])
+
+    def logins(self) -> set[str]:
+        """A restricted admin cannot delete an application credential. The order does that after the undo."""
+        logins = super().logins()
+        if left_out.RESTRICTED_ADMIN not in self.left_out:
+            return logins
+        deleting = (live for live in self.admin.objects.values() if "deletionTimestamp" in live["metadata"])
+        ids = {live["status"].get("id") for live in deleting if _NOT_ALLOWED in str(live.get("status"))}
+        self.undeleted |= set(filter(None, ids))
+        return {login for login in logins if not any(id_ in login for id_ in self.undeleted)}
+
+    async def _is_locked_out(self) -> bool:
+        lockout = await self.revocations.recorded()
+        return lockout is not None and lockout.closed
 
     async def _is_leaving(self, ref: OrderRef) -> bool:
         """True if an order is deleted on which this one's login depends."""

@@ -8,10 +8,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from tests.support.fakes.keystone import SOMEBODY
-from tests.support.fakes.rules import FOLLOWED_BY, MADE_ANEW
+from tests.support.fakes.keystone import SOMEBODY, Resource
 from tests.support.services import CATALOG
-from tests.support.stories import left_out
 from tests.support.stories.story import Story, event, ready
 from tests.support.world import World
 from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE, KORC_USER, SECRET
@@ -38,7 +36,6 @@ class Services(Story):
     def __init__(self, korc: str, real: World | None = None) -> None:
         super().__init__(korc, real)
         self.shared: set[str] = set()
-        self.deleted_by_hand: set[str] = set()
         self.rotation = OrderRef(kind=CREDENTIAL_ROTATION.kind, cluster="", namespace=self.tenant, name="now")
         self._requests: Counter[tuple[str, int, str]] = Counter()
 
@@ -78,7 +75,6 @@ class Services(Story):
     async def somebody_deletes(self, kind: str) -> None:
         for id_ in self.keystone.list(kind, _named(kind)) if self.keystone.up else ():
             self.keystone.remove(id_)
-            self.deleted_by_hand.add(kind)
 
     @event("somebody deletes the {} in Keystone and creates another one", *_BY_HAND)
     async def somebody_replaces(self, kind: str) -> None:
@@ -156,14 +152,11 @@ class Services(Story):
                 mine = f"{kind} {manifests.prefix(self.ref(name))}{_SUFFIXES[kind]}"
                 assert row is None or row.maker == mine, f"{name!r} is Ready with a {kind} that {row.maker} made"
 
+    def made_for_orders(self) -> dict[str, Resource]:
+        """A shared service is left to those who have added endpoints to it."""
+        return {id_: row for id_, row in super().made_for_orders().items() if id_ not in self.shared}
+
     async def nothing_is_left(self) -> None:
-        """A shared service stays, for its foreign endpoints."""
-        remade: set[str] = set()
-        if left_out.REMADE_BY_KORC in self.left_out and self.korc.version in FOLLOWED_BY[MADE_ANEW]:
-            remade = self.deleted_by_hand - {"Project"}
-        for id_, row in self.keystone.rows.items():
-            if id_ in self.shared or row.kind in remade:
-                row.maker = SOMEBODY
         await super().nothing_is_left()
         assert not self.registered.eso.bao, f"OpenBao still has {', '.join(self.registered.eso.bao)}"
 

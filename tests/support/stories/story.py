@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from copy import deepcopy
 from datetime import UTC, datetime
 from typing import Any, ClassVar, TypeVar, cast
 
@@ -18,14 +19,18 @@ from temporalio.exceptions import ApplicationError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
 from tests.support.fakes.apiserver import FakeApiServer
-from tests.support.fakes.keystone import INSTALLATION, SOMEBODY
+from tests.support.fakes.keystone import INSTALLATION, SOMEBODY, Resource
 from tests.support.kinds import KINDS
 from tests.support.services import Registered
 from tests.support.stories import left_out
 from tests.support.stories.real import RealServer
+from tests.support.stories.resyncs import Resyncs
+from tests.support.stories.revocations import Revocations
 from tests.support.world import REGISTRATIONS, World
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, Kind
+from workflows.keystone.adoption import INTERIM
+from workflows.reconcile.gates import ACCESS_REVOKED
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -57,6 +62,8 @@ class Story:
 
     korc  the version of K-ORC
     real  namespaces on a real API server, to be used instead of the server in memory
+
+    `disabled` has the ids of the resources that Keystone's administrator has disabled.
     """
 
     orders: ClassVar[tuple[str, ...]] = ("one", "two")
@@ -80,6 +87,11 @@ class Story:
         self.korc.version = korc
         self.korc.paced = True
         self.left_out = left_out.ALL
+        self.revocations = Revocations(self)
+        self.resyncs = Resyncs(self)
+        self.disabled: set[str] = set()
+        self._rehearses = False
+        self._remade: set[str] = set()
         self._seen: dict[OrderRef, int] = {}
         self._saved: list[tuple[Kind, Object]] = []
 
@@ -111,8 +123,16 @@ class Story:
                 await self.turns(*_PAUSES[pause + length])
             told.append("all that was broken works again, and time passes")
             await self.heals()
+            await self.revocations.finish()
             await self.rests()
             await self.holds_in_the_end()
+            await self.lockout_has_left_nothing()
+            if self.resyncs.requested or self._rehearses:
+                told.append("every order is resynced, and time passes")
+                await self.resync_changes_nothing()
+            if self._rehearses:
+                told.append("the namespace is revoked and given back")
+                await self.undo_restores_the_orders()
             told.append("every order is deleted, and time passes")
             for name in self.orders:
                 await self.delete(name)
@@ -200,6 +220,31 @@ class Story:
     def all_refs(self) -> list[OrderRef]:
         return [ref for name in self.orders for ref in self.refs(name)]
 
+    # -- the platform team's commands -----------------------------------------------------------------------------
+
+    @event("the namespace is revoked", weight=2)
+    async def is_revoked(self) -> None:
+        await self.revocations.request(undo=False)
+
+    @event("the revocation is undone", weight=2)
+    async def is_given_back(self) -> None:
+        await self.revocations.request(undo=True)
+
+    @event("a revocation and its undo are planned for the end")
+    async def rehearsal_is_planned(self) -> None:
+        """Only without other events in between is it certain which orders have to become Ready again."""
+        self._rehearses = True
+
+    @event("every order is resynced")
+    async def is_resynced(self) -> None:
+        self.resyncs.requested = True
+        self.resyncs.holds()
+        for ref in self.all_refs():
+            live = await self.world.find(ref)
+            if live is not None and "deletionTimestamp" not in live["metadata"]:
+                with suppress(ApplicationError):
+                    await self.world.reconcile(ref, raising=False, resync=True)
+
     # -- events in their surroundings -----------------------------------------------------------------------------
 
     @event("nothing happens", weight=0)
@@ -214,10 +259,6 @@ class Story:
     async def gateway_answers(self, status: str) -> None:
         self.keystone.up = False
         self.keystone.gateway = int(status)
-
-    @property
-    def loses_deletions(self) -> bool:
-        return self.keystone.gateway == 404
 
     @event("Keystone answers again", weight=2)
     async def keystone_answers(self) -> None:
@@ -261,6 +302,8 @@ class Story:
             if await self.admin.get(kind, meta["namespace"], meta["name"]) is None:
                 body, query = {**saved, "metadata": meta}, {"fieldManager": "velero"}
                 await self.admin._request("POST", kind, meta["namespace"], body=body, query=query)
+                if left_out.RESTORED_WHILE_REVOKED in self.left_out:
+                    self.revocations.ended = False  # until the lockout has finished once more
 
     async def lose_and_restore(self, refs: Sequence[OrderRef], *, status: bool) -> None:
         """The orders and their children vanish without a teardown, and return as they were saved."""
@@ -287,12 +330,13 @@ class Story:
     async def turns(self, count: int, seconds: float = 10) -> None:
         """Runs several rounds in which each controller acts once."""
         for _ in range(count):
+            self.resyncs.holds()
+            await self.revocations.turn()
             await self.others_act()
+            self._note_lost_ids()
             for ref in self.all_refs():
                 live = await self.world.find(ref)
-                if live is None or (
-                    ready(live) and "deletionTimestamp" not in live["metadata"] and not self._woken(ref)
-                ):
+                if live is None or (_is_served(live) and not self._woken(ref)):
                     continue
                 deleting = "deletionTimestamp" in live["metadata"]
                 if deleting and REGISTRY[ref.kind].finalizer not in live["metadata"]["finalizers"]:
@@ -304,6 +348,8 @@ class Story:
                 self._seen[ref] = self.admin.version
             self.admin.collect()
             await self.holds()
+            self.revocations.holds()
+            self.resyncs.holds()
             await asyncio.sleep(seconds)
 
     def _woken(self, ref: OrderRef) -> bool:
@@ -344,6 +390,76 @@ class Story:
             live = await self.find(name)
             assert live is None or "deletionTimestamp" not in live["metadata"], f"{name!r} stays: {_says(live)}"
 
+    async def lockout_has_left_nothing(self) -> None:
+        """Checks that no order is still refused, and that only what a person has disabled is disabled."""
+        for ref in self.all_refs():
+            live = await self.world.find(ref)
+            assert ACCESS_REVOKED not in _says(live), f"{ref.name!r} is still refused: {_says(live)}"
+        for id_, row in self.made_for_orders().items():
+            assert row.fields.get("enabled", True) or id_ in self.disabled, f"{row.maker} stays disabled"
+
+    async def resync_changes_nothing(self) -> None:
+        before = deepcopy(self.resources())
+        await self.is_resynced()
+        await self.rests()
+        assert self.resources() == before, f"a resync has changed {before} to {self.resources()}"
+        self.resyncs.is_complete = True
+        self.resyncs.findings_are_current()
+        await self.holds_in_the_end()
+
+    async def undo_restores_the_orders(self) -> None:
+        """The orders that were Ready become Ready again, with their grants and new logins."""
+        served = [ref for ref in self.all_refs() if (live := await self.world.find(ref)) and _is_served(live)]
+        had_logins = bool(self.logins())
+        await self.is_revoked()
+        await self.revocations.finish()
+        await self.rests()
+        for ref in served:
+            live = await self.world.live(ref)
+            assert ready(live), f"{ref.name!r} is not Ready after the undo: {_says(live)}"
+        assert self.logins() or not (served and had_logins), "no login works after the undo"
+        await self.holds_in_the_end()
+        await self.lockout_has_left_nothing()
+
+    def resources(self) -> object:
+        """The content of the systems in which the orders create something."""
+        return self.keystone.rows
+
+    def logins(self) -> set[str]:
+        """The working logins that were made for orders. A new secret is another login."""
+        made = self.made_for_orders()
+        # No order delivers the password of a user that has its interim name.
+        users = {
+            id_: row
+            for id_, row in made.items()
+            if row.kind == "User" and row.fields["enabled"] and not row.fields["name"].startswith(INTERIM)
+        }
+        credentials = {
+            id_: row
+            for id_, row in made.items()
+            if row.kind == "ApplicationCredential" and row.fields["userID"] in users
+        }
+        return {f"{row.maker} ({id_}, {row.secret[:6]})" for id_, row in (users | credentials).items()}
+
+    def grants(self) -> set[str]:
+        """The other access that a revocation ends: roles, and enabled endpoints."""
+        rows = self.made_for_orders().values()
+        return {
+            row.maker for row in rows if row.kind in ("RoleAssignment", "Endpoint") and row.fields.get("enabled", True)
+        }
+
+    def made_for_orders(self) -> dict[str, Resource]:
+        """The resources in Keystone for which the orders answer, by id."""
+        excused = self._remade if left_out.REMADE_BY_KORC in self.left_out else ()
+        rows = self.keystone.rows.items()
+        return {id_: row for id_, row in rows if row.maker not in (SOMEBODY, INSTALLATION, *excused)}
+
+    def _note_lost_ids(self) -> None:
+        """Records the users and services that K-ORC 3 is about to create again, after a 404 for their id."""
+        for (plural, _, name), live in self.admin.objects.items():
+            if plural in ("users", "services") and "deleted externally" in _says(live):
+                self._remade.add(f"{live['kind']} {name}")
+
     async def nothing_is_left(self) -> None:
         """Checks that no order left anything in any system."""
         for ref in self.all_refs():
@@ -354,11 +470,7 @@ class Story:
         left = [
             f"{kind} {name}" for (kind, _, name), live in found if labels & set(live["metadata"].get("labels") or ())
         ]
-        left += [
-            f"{row.kind} {row.fields}"
-            for row in self.keystone.rows.values()
-            if row.maker not in (SOMEBODY, INSTALLATION)
-        ]
+        left += [f"{row.kind} {row.fields}" for row in self.made_for_orders().values()]
         assert not left, f"what was made for orders is left: {', '.join(left)}"
 
 
@@ -372,6 +484,10 @@ def _belongs_to(live: Object, refs: Sequence[OrderRef]) -> bool:
 def ready(live: Object) -> bool:
     conditions = (live.get("status") or {}).get("conditions") or []
     return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
+
+
+def _is_served(live: Object) -> bool:
+    return ready(live) and "deletionTimestamp" not in live["metadata"]
 
 
 def _says(live: Object | None) -> str:

@@ -17,10 +17,11 @@ from tests.support import clock
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import ADMIN_PASSWORD, INSTALLATION, Refused, Token
 from tests.support.fakes.rules import V2_6
+from tests.support.stories import left_out
 from tests.support.stories.story import KeystoneStory, Story, event, ready
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
 from tests.support.world import World
-from workflows.api.kinds import CONTROL_PLANE, KORC_USER, SECRET
+from workflows.api.kinds import CONTROL_PLANE, SECRET
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -33,8 +34,8 @@ class Tenants(KeystoneStory):
     """The orders `one` and `two` stand for whole tenants. Events on single orders concern the tenant `one`.
 
     abandoned  orders whose finalizer was removed by hand, until they are served again
-    disabled   users that Keystone's administrator has disabled
-    changed    Keystone was changed behind K-ORC's back, or a backup was restored
+    changed    a test has changed a login in Keystone by hand. No event sets it
+    outdated   a backup has brought back a password that had been replaced
     forgotten  ids of the application credentials that a restore has taken from their order
     """
 
@@ -44,8 +45,8 @@ class Tenants(KeystoneStory):
         self.backups = FakeExternalSecrets(self.admin, self.plane)
         self.delivered: dict[tuple[OrderRef, str], dict[str, str]] = {}
         self.abandoned: set[OrderRef] = set()
-        self.disabled: set[str] = set()
         self.changed = False
+        self.outdated = False
         self.forgotten: set[str] = set()
         self.keystone.lockout_after = 5
 
@@ -69,7 +70,7 @@ class Tenants(KeystoneStory):
         before = set(self.admin.objects)
         await super().backup_is_restored()
         if any(kind == "secrets" and "password-v" in name for kind, _, name in self.admin.objects.keys() - before):
-            self.changed = True
+            self.outdated = True
 
     async def others_act(self) -> None:
         await super().others_act()
@@ -155,17 +156,30 @@ class Tenants(KeystoneStory):
             self.forgotten |= set(self.keystone.list("ApplicationCredential", {}))
             await self.lose_and_restore([ref], status=status == "with")
 
+    @event("the user is lost and restored {} status", "with", "without")
+    async def user_is_restored(self, status: str) -> None:
+        ref = self.part("one", "user")
+        live = await self.world.find(ref)
+        if live and any(saved["metadata"]["uid"] == live["metadata"]["uid"] for _, saved in self._saved):
+            await self.lose_and_restore([ref], status=status == "with")
+
     # -- Keystone and its administrator -----------------------------------------------------------------------------
 
     @event("the administrator disables the user", weight=2)
     async def user_is_disabled(self) -> None:
-        """Only between two writes. A change that K-ORC has yet to send would enable the user, whoever made it."""
+        for id_ in self.keystone.list("User", {"name": "one-user", "enabled": True}):
+            self.keystone.rows[id_].fields["enabled"] = False
+            self.disabled.add(id_)
+
+    def user_is_being_written(self) -> bool:
+        """True from the import that precedes a write to the first tenant's User until K-ORC has sent that write."""
         name = f"{prefix(self.part('one', 'user'))}user"
-        child, probe = [await self.admin.get(KORC_USER, self.plane, each) for each in (name, f"{name}-probe")]
-        if child is not None and probe is None and _idle(child) and child["status"].get("id") in self.keystone.rows:
-            self.keystone.rows[child["status"]["id"]].fields["enabled"] = False
-            self.disabled.add(child["status"]["id"])
-            self.changed = True
+        users = [
+            live
+            for (plural, _, each), live in self.admin.objects.items()
+            if plural == "users" and each.startswith(name)
+        ]
+        return any(live["metadata"]["name"] != name or not _idle(live) for live in users)
 
     @event("the administrator enables the user")
     async def user_is_enabled(self) -> None:
@@ -195,7 +209,7 @@ class Tenants(KeystoneStory):
         assert "glance" not in self.keystone.names("User"), "a tenant has a reserved user"
         for id_ in self.disabled & self.keystone.rows.keys():
             assert not self.keystone.rows[id_].fields["enabled"], "a user that was disabled is enabled again"
-        if not (self.changed or self.forgotten):  # K-ORC tries a restored login before the product can stop it
+        if not (self.changed or self._excuses(self.outdated or self.forgotten, left_out.RESTORED_LOGIN)):
             users = self.keystone.rows.keys() & +self.keystone.wrong_passwords
             assert all(self.keystone.rows[each].maker == INSTALLATION for each in users), "a former password was sent"
         for ref in self.all_refs():
@@ -205,9 +219,8 @@ class Tenants(KeystoneStory):
                 self.abandoned.discard(ref)
         for (ref, _), auth in self.delivered.items():
             if token := self._token(auth):
-                ordered = (
-                    await self.world.find(ref) is not None or auth.get("application_credential_id") in self.forgotten
-                )
+                id_ = auth.get("application_credential_id")
+                ordered = await self.world.find(ref) or self._excuses(id_ in self.forgotten, left_out.LATER_CREDENTIAL)
                 assert ordered, f"a credential of {ref.name!r} outlives its order"
                 owner = ref if ref.kind == SERVICE else self.part(ref.name.partition("-")[0], "user")
                 maker = self.keystone.rows[token.user].maker
@@ -221,14 +234,28 @@ class Tenants(KeystoneStory):
         rows = self.keystone.rows
         granted = [row.fields for row in rows.values() if row.kind == "RoleAssignment"]
         roles = {rows[each["roleID"]].fields["name"] for each in granted if rows[each["userID"]].maker == maker}
-        assert ref in self.abandoned or roles <= ordered, f"the tenant {tenant!r} has the roles {roles}, not {ordered}"
+        if not self._excuses(ref in self.abandoned, left_out.FINALIZER_REMOVED):
+            assert roles <= ordered, f"the tenant {tenant!r} has the roles {roles}, not {ordered}"
+
+    def _excuses(self, is_the_case: object, limit: left_out.LeftOut) -> bool:
+        return bool(is_the_case) and limit in self.left_out
+
+    def logins(self) -> set[str]:
+        excused = self.forgotten if left_out.LATER_CREDENTIAL in self.left_out else set()
+        return {login for login in super().logins() if not any(id_ in login for id_ in excused)}
 
     async def holds_in_the_end(self) -> None:
         """Deletions that other orders hold end with these orders, which `nothing_is_left` checks."""
         for ref in self.all_refs():
             live, auth = await self.world.find(ref), await self.auth(ref)
             served = live and ready(live) and "deletionTimestamp" not in live["metadata"]
-            if served and REGISTRY[ref.kind].delivers and not self.changed:
+            is_disabled = ref.name.startswith("one-") and self.disabled & self.keystone.rows.keys()
+            excused = (
+                self.changed
+                or self._excuses(is_disabled and not self.resyncs.is_complete, left_out.UNNOTICED_CHANGE)
+                or self._excuses(self.outdated, left_out.RESTORED_PASSWORD)
+            )
+            if served and REGISTRY[ref.kind].delivers and not excused:
                 assert auth, f"{ref.name!r} is Ready without a credential"
                 assert self._token(auth), f"{ref.name!r} is Ready, and its credential is refused"
                 if ref.kind == CREDENTIAL:

@@ -13,7 +13,10 @@ from tests.support.stories import left_out
 from tests.support.stories.databases import Databases
 from tests.support.stories.groups import Groups
 from tests.support.stories.known import Limit, play_limit
+from tests.support.stories.planes import EditedPlane
+from tests.support.stories.projects import Projects
 from tests.support.stories.services import Services
+from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 
 
@@ -66,7 +69,11 @@ def test_foreign_endpoint_that_is_added_after_the_last_search_stays() -> None:
     play_limit(left_out.LATE_ENDPOINT, Services, lines, fails_with="deletes Endpoint .* made by somebody")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="K-ORC 3 creates a user or service again that was deleted by hand")
+@pytest.mark.xfail(
+    strict=True,
+    raises=Limit,
+    reason="K-ORC 3 creates a user or service again, after a deletion by hand or a gateway's 404",
+)
 def test_user_that_korc_3_has_made_again_ends_with_its_order() -> None:
     lines = """
         the order 'one' is placed; a minute passes
@@ -120,3 +127,113 @@ def test_foreign_broker_user_with_the_name_of_an_undeclared_child_stays() -> Non
         somebody makes a user with the name of a later generation
         """
     play_limit(left_out.USER_OVERWRITTEN, Vhosts, lines, fails_with="a foreign user was changed")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A user is disabled in Keystone in the seconds of a rotation")
+def test_user_that_is_disabled_in_the_middle_of_a_rotation_stays_disabled() -> None:
+    lines = """
+        the user gets a new generation; 10 s pass
+        nothing happens; 10 s pass
+        the administrator disables the user
+        """
+    play_limit(left_out.DISABLED_DURING_WRITE, Tenants, lines, fails_with="disabled is enabled again")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A resource is disabled, changed or deleted by hand in Keystone")
+def test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync() -> None:
+    lines = "the administrator disables the user"
+    play_limit(left_out.UNNOTICED_CHANGE, Tenants, lines, fails_with="is Ready, and its credential is refused")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A backup from before a password's rotation is restored")
+def test_order_with_a_restored_password_is_ready_only_if_that_works() -> None:
+    lines = """
+        the user gets a new generation; a minute passes
+        the user is lost and restored with status
+        """
+    play_limit(left_out.RESTORED_PASSWORD, Tenants, lines, fails_with="'one-user' is Ready, and its credential is ref")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="K-ORC's restored login has a password that was replaced")
+def test_korc_sends_no_former_password_after_a_restore() -> None:
+    lines = """
+        the user gets a new generation; a minute passes
+        K-ORC restarts
+        the credential is lost and restored without status
+        """
+    play_limit(left_out.RESTORED_LOGIN, Tenants, lines, fails_with="a former password was sent")
+
+
+@pytest.mark.xfail(
+    strict=True, raises=Limit, reason="A backup from before an application credential's rotation is restored"
+)
+def test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order() -> None:
+    lines = """
+        the credential gets a new generation; a minute passes
+        the credential is lost and restored with status; a minute passes
+        the credential is deleted
+        """
+    play_limit(left_out.LATER_CREDENTIAL, Tenants, lines, fails_with="outlives its order")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="An order's finalizer is removed by hand")
+def test_role_ends_with_an_order_whose_finalizer_is_removed_by_hand() -> None:
+    lines = "the role is replaced by force with reader"
+    play_limit(left_out.FINALIZER_REMOVED, Tenants, lines, fails_with="has the roles {'member'}")
+
+
+@pytest.mark.xfail(
+    strict=True, raises=Limit, reason="A revocation is undone, and the plane's admin has a restricted credential"
+)
+def test_revoked_credential_stays_dead_although_the_admin_could_not_delete_it() -> None:
+    lines = """
+        the plane is changed to an application credential; a minute passes
+        the namespace is revoked
+        """
+    play_limit(left_out.RESTRICTED_ADMIN, EditedPlane, lines, fails_with="works again: ApplicationCredential")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A backup is restored while a namespace is revoked")
+def test_restore_gives_a_revoked_namespace_no_access() -> None:
+    lines = """
+        the namespace is revoked; a minute passes
+        nothing happens; a minute passes
+        what is missing is restored from the backup
+        """
+    play_limit(left_out.RESTORED_WHILE_REVOKED, Groups, lines, fails_with="has finished, and this works: RoleAssign")
+
+
+@pytest.mark.xfail(
+    strict=True, raises=Limit, reason="A restored K-ORC object that manages a resource is deleted by hand"
+)
+def test_order_can_be_deleted_after_its_restored_child_was_deleted_by_hand() -> None:
+    lines = """
+        the order 'one' is placed; a minute passes
+        a backup is made
+        the order 'one' is deleted; a minute passes
+        what is missing is restored from the backup; a minute passes
+        somebody deletes the K-ORC Project of 'one'; a minute passes
+        """
+    play_limit(left_out.RESTORED_CHILD_DELETED, Projects, lines, fails_with="'one' stays: .*velero has set")
+
+
+@pytest.mark.xfail(
+    strict=True, raises=Limit, reason="K-ORC does not report a resource's state in time for a revocation"
+)
+def test_undo_enables_a_user_whose_state_korc_has_reported_late() -> None:
+    lines = """
+        the order 'one' is placed; a minute passes
+        K-ORC takes a turn between an id and the other status; a minute passes
+        the namespace is revoked; 10 minutes pass
+        """
+    play_limit(left_out.STATE_NOT_REPORTED, Services, lines, fails_with="User .* stays disabled")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A gateway's 404 interrupts a revocation by a restricted admin")
+def test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404() -> None:
+    lines = """
+        the namespace is revoked; 10 s pass
+        a gateway answers 404 for a minute and a half
+        the plane is changed to an application credential
+        """
+    play_limit(left_out.RESTRICTED_AFTER_404, EditedPlane, lines, fails_with="the lockout does not finish.*got 403")

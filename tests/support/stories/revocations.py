@@ -1,0 +1,118 @@
+"""`c5c3-orders revoke` and its undo in a story, with their invariants.
+
+An event writes the request as the command does. The lockout's passes then take turns with the orders and the
+controllers, so every other event can fall into every phase.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from activities.lockout.activity import Enforcer
+from activities.lockout.passes import Passes
+from tests.support.stories import left_out
+from tests.support.world import run
+from watcher.queue.lockouts import SETTLED_SECONDS
+from workflows.api.kinds import LEASE
+from workflows.api.lockout import Lockout, LockoutPhase, lease_name
+from workflows.lockout.contract import LeaseRef
+from workflows.registry import REGISTRY
+
+if TYPE_CHECKING:
+    from tests.support.stories.story import Story
+
+
+class Revocations:
+    """The lockouts of the story's tenant.
+
+    requested  the story has had a request. Until then, a test may run a lockout by itself
+    ended      a revocation has reported that all access has ended, and no undo has followed
+    """
+
+    def __init__(self, story: Story) -> None:
+        self.story = story
+        self.requested = False
+        self.ended = False
+        self._lease = LeaseRef(namespace=story.plane, name=lease_name(story.plane, story.tenant, ""))
+        self._known: set[str] = set()
+        self._dead: set[str] = set()
+        self._due = 0.0
+        self._seen = 0
+
+    async def recorded(self) -> Lockout | None:
+        lease = await self.story.admin.get(LEASE, self._lease.namespace, self._lease.name)
+        return Lockout.of(lease) if lease else None
+
+    async def request(self, *, undo: bool) -> None:
+        await asyncio.sleep(0.01)  # a report names its request by the time
+        story, before, now = self.story, await self.recorded(), datetime.now(UTC)
+        if undo and (before is None or before.undo):
+            return  # the command has nothing to do
+        since = before.since if before and before.undo == undo else now
+        request = Lockout(plane_namespace=story.plane, namespace=story.tenant, undo=undo, since=since, requested=now)
+        if before is None:
+            await story.admin.create(LEASE, request.lease())
+        else:
+            await story.admin.patch(LEASE, story.plane, request.name, request.lease())
+        self.requested = True
+        self.ended = self.ended and not undo
+        self._known |= story.logins()
+        await self.turn()
+
+    async def turn(self) -> None:
+        """Runs a pass if the last one has asked for it, or if an object has changed."""
+        story = self.story
+        if not self.requested or (self._seen == story.admin.version and time.monotonic() < self._due):
+            return
+        if left_out.STATE_NOT_REPORTED in story.left_out and self._import_has_only_its_id():
+            await story.korc.turn()
+        self._seen = story.admin.version
+        enforcer = Enforcer(story.world.clusters, REGISTRY, Passes(story.world.steps))
+        following = await run(enforcer.enforce, self._lease)
+        self._due = time.monotonic() + (following.seconds or SETTLED_SECONDS)
+        lockout = await self.recorded()
+        if lockout is not None and lockout.report is not None and lockout.phase is LockoutPhase.TAKEN:
+            self.ended |= all(access.done for access in lockout.report.accesses)
+
+    def _import_has_only_its_id(self) -> bool:
+        imports = (live for (_, _, name), live in self.story.admin.objects.items() if name.endswith("-lockout-probe"))
+        return any(list(live.get("status") or ()) == ["id"] for live in imports)
+
+    def holds(self) -> None:
+        """No access remains or returns before the undo, and no login from before it ever works again."""
+        if not self.requested:
+            return
+        logins = self.story.logins()
+        self._known |= logins
+        if self.ended:
+            self._dead |= self._known
+            access = logins | self.story.grants()
+            assert not access, f"the revocation has finished, and this works: {', '.join(sorted(access))}"
+        revived = logins & self._dead
+        assert not revived, f"a revoked login works again: {', '.join(sorted(revived))}"
+
+    async def finish(self) -> None:
+        """Lets a revocation finish, and undoes it. Nothing may be broken any more."""
+        if not self.requested:
+            return
+        await self.turn()
+        lockout = await self.recorded()
+        if lockout is not None and not lockout.undo:
+            lockout = await self._settled()
+            assert lockout.report is not None
+            assert self.ended, f"the revocation has not ended all access: {lockout.report.text}"
+            await self.request(undo=True)
+        if lockout is not None:
+            await self._settled()
+
+    async def _settled(self) -> Lockout:
+        for turn in range(60):
+            lockout = await self.recorded()
+            assert lockout is not None
+            if lockout.settled:
+                return lockout
+            await self.story.turns(1, 10 if turn < 20 else 100)
+        raise AssertionError(f"the lockout does not finish: {lockout.report and lockout.report.text}")
