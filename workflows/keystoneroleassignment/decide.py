@@ -386,7 +386,11 @@ def _same_actor(inputs: StepInput, sibling: Body) -> bool:
     other_group = group_of(sibling["spec"], inputs.admitted_plane)
     if own_group is None or other_group is None:
         return True  # siblings have the same `userRef`
-    return group_key(own_group) == group_key(other_group)
+    if group_key(own_group) == group_key(other_group):
+        return True
+    # An earlier release may have granted the role for two names of one group. The older order then takes the Lease.
+    own_id = inputs.order.status.get("groupID")
+    return own_id is not None and own_id == (sibling.get("status") or {}).get("groupID")
 
 
 def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:

@@ -13,7 +13,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
 from workflows.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
-from workflows.keystoneroleassignment import claim
+from workflows.keystoneroleassignment import claim, decide
 from workflows.reconcile.naming import CLAIMS, GRANT
 
 story_test = in_memory(Groups)
@@ -38,7 +38,8 @@ async def both_granted(story):
     await story.group_is_renamed()
     await story.place("two", RENAMED)
     await story.leases_are_missing()
-    with mock.patch.object(claim, "taking", return_value=()):
+    with mock.patch.object(claim, "taking", return_value=()), mock.patch.object(decide, "check_duplicate") as check:
+        check.return_value = None
         await story.turns(8)
     assert [ready(await story.find(name)) for name in ("one", "two")] == [True, True]
 
@@ -80,7 +81,7 @@ async def test_stored_order_takes_the_lease_and_stays_ready(story):
 @story_test
 async def test_stored_order_that_loses_the_lease_leaves_the_role_and_grants_it_after_the_owner(story):
     await both_granted(story)
-    await story.world.reconcile(story.ref("one"))
+    await story.world.reconcile(story.ref("two"))  # the younger order leaves the Lease to the older one
     for _ in range(5):
         await story.turns(1)
         assert story.granted() == [crew(story)]
@@ -96,7 +97,9 @@ async def test_stored_order_that_loses_the_lease_leaves_the_role_and_grants_it_a
 async def test_deleted_order_leaves_the_role_to_a_paused_stored_order(story, holder):
     await both_granted(story)
     if holder:
-        await story.world.reconcile(story.ref(holder))
+        with mock.patch.object(decide, "check_duplicate", return_value=None):
+            await story.world.reconcile(story.ref(holder))
+        assert await holders(story) == [holder]
     await story.pause("two")
     await story.delete("one")
     await story.turns(12)
@@ -174,6 +177,11 @@ _ONCE_AVOIDED = {
     "the first order is replaced by force beside a duplicate": """
         the second order names the same group; 10 s pass
         the first order is replaced by force with one for that name in the plane's domain; a minute passes
+        """,
+    "a restored import is deleted": """
+        the first order is lost and restored with status; a minute passes
+        the first order's import of the group is deleted; a minute passes
+        the first order's import of the domain is deleted; a minute passes
         """,
 }
 
