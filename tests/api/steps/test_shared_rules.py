@@ -87,6 +87,9 @@ async def test_order_from_cobaltcore_is_taken_over_and_can_be_torn_down_while_fr
         assert (written, await order["password-v2"].values()) == ([order["password-v2"].name], password)
         uid = (await world.live(order.ref))["metadata"]["uid"]
         assert (await order["password-v2"].get())["metadata"]["annotations"] == {"c5c3.io/order-uid": uid}
+    if kind == ROLE:  # it claims its grant
+        with tenant.untouched("leases"):
+            assert await order.reconcile() == READY[kind]
     with tenant.untouched():
         assert await order.reconcile() == READY[kind]
         await given.report(order, "Outdated")  # so that the steps run with their write guard
