@@ -71,6 +71,17 @@ class Groups(KeystoneStory):
         rows = [self.keystone.rows[id_] for id_ in self.keystone.list("RoleAssignment", {"roleID": self.member})]
         return [row.fields["groupID"] for row in rows if row.maker != SOMEBODY]
 
+    def is_renamed(self) -> bool:
+        return bool(self.keystone.list("Group", {"name": RENAMED["name"], "domainID": self.corp}))
+
+    def lacks_group_id(self, *, in_backup: bool = False) -> bool:
+        """True if the first order has an assignment, and its import of the group has no id, as after a restore."""
+        objects = [live for _, live in self._saved] if in_backup else self.admin.objects.values()
+        by_name = {live["metadata"]["name"]: live for live in objects}
+        start = prefix(self.ref("one"))
+        status = by_name.get(f"{start}group", {}).get("status") or {}
+        return f"{start}assignment" in by_name and not status.get("id")
+
     # -- events -----------------------------------------------------------------------------------------------------
 
     @event("the second order names {}", *SPELLINGS, weight=2)
@@ -111,7 +122,7 @@ class Groups(KeystoneStory):
 
     @event("the administrator renames the group", weight=3)
     async def group_is_renamed(self) -> None:
-        if not self.keystone.list("Group", {"name": RENAMED["name"], "domainID": self.corp}):
+        if not self.is_renamed():
             for id_ in self.keystone.list("Group", {"name": GROUP["name"], "domainID": self.corp}):
                 self.keystone.rows[id_].fields["name"] = RENAMED["name"]
 
