@@ -21,6 +21,7 @@ from workflows.keystone import korc
 from workflows.keystoneapplicationcredential import decide
 from workflows.logins.credentials import decide_credentials
 from workflows.logins.login import Login
+from workflows.logins.restriction import Imports
 from workflows.reconcile.decision import Act, Decision, Write
 from workflows.reconcile.observed import Body, Key, Seen, fingerprint
 
@@ -221,7 +222,9 @@ def test_after_a_lost_status_the_grace_period_goes_to_the_last_working_generatio
         story.reconcile()
         story.respond()
     story.reconcile()
-    story.live.put(story.series.credential(2, Seen(now=NOW)), *stopped(conflict("refused")), deleting=True)
+    story.live.put(
+        story.series.credential(2, Imports({}, {}), Seen(now=NOW)), *stopped(conflict("refused")), deleting=True
+    )
     story.lose_status()
     story.settle()
     assert (story.status.previous_generation, sorted(story.credentials)) == (1, [1, 3])

@@ -35,6 +35,7 @@ from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import UserOrder, decide
 from workflows.logins import clouds, passwords
 from workflows.logins.delivery import not_published
+from workflows.logins.restriction import Imports
 from workflows.reconcile.decision import Act
 from workflows.reconcile.observed import Body, Key, Seen
 from workflows.reconcile.order import OrderRef
@@ -107,7 +108,7 @@ def test_children_have_the_expected_names_labels_and_bodies(cluster: str) -> Non
         secretRef=name(CREDENTIAL, "secret-v7"),
         expiresAt="2026-12-31T12:00:00Z",
     )
-    check(series.credential(7, seen), CREDENTIAL, "credential-v7", expected)
+    check(series.credential(7, Imports({}, {}), seen), CREDENTIAL, "credential-v7", expected)
     for kind, layout, keys in (
         (USER, user.LAYOUT, ["password"]),
         (CREDENTIAL, credential.LAYOUT, ["application_credential_id", "application_credential_secret"]),
