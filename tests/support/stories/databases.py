@@ -224,6 +224,12 @@ class Databases(Story):
     def _maker(self, name: str) -> str:
         return order_of(manifests.prefix(self.ref(name)))
 
+    def resources(self) -> object:
+        return self.mariadb.schemas
+
+    def logins(self) -> set[str]:
+        return set(self.mariadb.users)
+
     async def nothing_is_left(self) -> None:
         await super().nothing_is_left()
         retained = self._maker(self.orders[1])

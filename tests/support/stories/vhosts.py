@@ -252,6 +252,19 @@ class Vhosts(Story):
                 assert ready(live), f"{name!r} is not Ready: {live['status']['conditions']}"
                 assert self.broker.opens(await self.login(name)), f"{name!r} is Ready, and its login is refused"
 
+    def resources(self) -> object:
+        return self.broker.vhosts, self.broker.users, self.broker.permissions
+
+    def logins(self) -> set[str]:
+        return {
+            f"{login['username']} ({login['password'][:6]})" for _, login in self.delivered if self.broker.opens(login)
+        }
+
+    @event("the namespace is revoked", weight=2)
+    async def is_revoked(self) -> None:
+        self.clients.clear()
+        await super().is_revoked()
+
     async def nothing_is_left(self) -> None:
         await super().nothing_is_left()
         assert not self.broker.permissions, f"permissions are left: {self.broker.permissions}"
