@@ -96,6 +96,18 @@ RESTORED_CHILD_DELETED = LeftOut(
     event="somebody deletes the K-ORC ",
     when=_has_restored_finalizer,
 )
+_RENAMED = "test_role_ends_although_its_group_was_renamed_and_a_restore_has_lost_the_statuses"
+RESTORED_AFTER_RENAME = LeftOut(
+    _RENAMED, event="the first order is lost and restored without status", when=lambda story: story.is_renamed()
+)
+RESTORED_WITHOUT_ID_AFTER_RENAME = LeftOut(
+    _RENAMED,
+    event="the first order is lost and restored with status",
+    when=lambda story: story.is_renamed() and story.lacks_group_id(in_backup=True),
+)
+RENAMED_DURING_RESTORE = LeftOut(
+    _RENAMED, event="the administrator renames the group", when=lambda story: story.lacks_group_id()
+)
 REMADE_BY_KORC = LeftOut("test_user_that_korc_3_has_made_again_ends_with_its_order")
 DROPPED_BY_NAME = LeftOut("test_foreign_schema_stays_although_the_database_of_its_name_is_deleted_by_hand")
 GRANTED_BY_NAME = LeftOut("test_order_does_not_open_a_schema_that_has_replaced_its_own")

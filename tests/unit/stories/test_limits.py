@@ -237,3 +237,12 @@ def test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404() -> N
         the plane is changed to an application credential
         """
     play_limit(left_out.RESTRICTED_AFTER_404, EditedPlane, lines, fails_with="the lockout does not finish.*got 403")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A renamed group's order is restored without the statuses")
+def test_role_ends_although_its_group_was_renamed_and_a_restore_has_lost_the_statuses() -> None:
+    lines = """
+        the administrator renames the group
+        the first order is lost and restored without status
+        """
+    play_limit(left_out.RESTORED_AFTER_RENAME, Groups, lines, fails_with="a role outlives its order")
