@@ -116,6 +116,7 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
     known = {f"reasons.{key}": {value} for key, value in own.items() if key not in types} | {
         "blocked": of_korc,
         "reasons_by_phase": {PROBING},
+        "child.reasons_by_phase": {PROBING},
         "decide_condition": of_korc,
         "catalog.decide_condition": of_korc,
         "Reporting": of_korc,
