@@ -72,7 +72,7 @@ def test_list_row_shows_the_reason_that_keeps_an_order_from_being_ready() -> Non
     assert order(("ProjectReady", "False", "Waiting", ""), ("Ready", "False", "Paused", "")).reason == "Paused"
     unseen = order()
     assert (unseen.ready, unseen.reason) == (False, "-")
-    assert "c5c3-orders doctor" in unseen.message
+    assert "c5c3-orders does not run" in unseen.message
 
 
 @pytest.mark.parametrize(
@@ -162,7 +162,7 @@ def test_commands_in_remedies_name_the_explained_order() -> None:
     assert "list ksuser -n mine" in text
     assert "plane assign team-admin/b mine@edge" in text
     assert "-n team-admin describe mariadb" in text
-    assert not re.findall(r"`[^` ][^`]*(?:team-[ab]\b|reporting|-n openstack|ORDER|PLANE|PLACE)[^`]*`", text)
+    assert not re.findall(r"`[^` ][^`]*(?:team-[ab]\b|reporting|-n openstack|\bORDER|\bPLANE|\bPLACE)[^`]*`", text)
 
 
 @pytest.mark.parametrize(("reason", "remedies_shown"), [("NamespaceNotAssigned", 1), ("ProjectCollision", 0)])

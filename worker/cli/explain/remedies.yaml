@@ -903,7 +903,8 @@
           help: >-
             Correct the Secret that `spec.korc.adminCredential.passwordSecretRef` names. If the Secret is right and
             Keystone accepts it again, run `c5c3-orders resync {order}`. If Keystone has disabled the user as inactive,
-            give it the option `ignore_user_inactivity` and enable it, as `docs/how-to/planes.md` shows.
+            give it the option `ignore_user_inactivity` and enable it.
+          see: how-to/planes.md#the-admins-login
           in_message: true
         CredentialDrift:
           meaning: Keystone accepts the login, but it lacks the role `admin`.
