@@ -179,14 +179,12 @@ async def test_project_deleted_in_keystone_is_reported_as_failed(world: World) -
 
 
 @pytest.mark.row("P04")
-async def test_name_too_long_for_korc_raises_an_error_that_gives_the_limit(world: World) -> None:
+async def test_name_too_long_for_korc_is_refused_with_the_limit(world: World) -> None:
     await world.plane()
     ref = await world.order(project="x" * 65)
-    with pytest.raises(ApplicationError) as caught:
-        await run(world.steps.provision_project, await world.inputs(ref))
-    assert caught.value.non_retryable
-    assert "64" in caught.value.message
-    assert "name" in caught.value.message
+    (verdict,) = (await run(world.steps.provision_project, await world.inputs(ref))).verdicts
+    assert (verdict.status, verdict.reason) == (False, reasons.ERROR)
+    assert "more than 64 characters" in verdict.message
     assert await world.names() == []
 
 
