@@ -224,7 +224,7 @@ async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_
             await second.ready()
             await shell.run("c5c3-orders wait keystoneproject/spare -n books --for delete --timeout 2m")
             assert await stage.keystone.projects(name="spare") == []
-            await until(lambda: stage.keystone.login_with(old), lambda token: token is None)
+            await until(lambda: stage.keystone.login_with(old, "books"), lambda token: token is None)
             await shell.run("c5c3-orders wait --all -n books --timeout 2m")
             await logs_in(stage, shell)
             await shell.run(f"! ({UNINSTALL.text})")  # it refuses while there are orders
