@@ -108,7 +108,24 @@ def _from_bundle(url: str, path: str) -> list[str]:
     return [*(certificate for certificate in below if certificate not in adapter.sent), root]
 
 
-class _Recording(HTTPAdapter):
+class Verifying(HTTPAdapter):
+    """An adapter for `requests` that verifies certificates in the same way on every version of Python.
+
+    From 3.13 on, urllib3 would refuse a CA from plain `openssl req -x509`, which K-ORC accepts. It would also accept a
+    chain without its root, which most of the tenants' clients refuse.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._context = create_urllib3_context()
+        self._context.verify_flags &= ~(ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN)
+
+    def build_connection_pool_key_attributes(self, request: Any, verify: Any, cert: Any = None) -> Any:
+        host, pool = super().build_connection_pool_key_attributes(request, verify, cert)
+        return host, {**pool, "ssl_context": self._context}
+
+
+class _Recording(Verifying):
     """An adapter for `requests` that records the certificate chains of the last TLS handshake.
 
     `requests` is used instead of a bare socket, because it connects through the user's proxy.
@@ -118,8 +135,6 @@ class _Recording(HTTPAdapter):
         super().__init__()
         self.sent: list[str] = []
         self.verified: list[str] = []
-
-    def build_connection_pool_key_attributes(self, request: Any, verify: Any, cert: Any = None) -> Any:
         adapter = self
 
         class Handshake:
@@ -132,8 +147,5 @@ class _Recording(HTTPAdapter):
                     certificate.public_bytes() for certificate in connection._sslobj.get_verified_chain()
                 ]
 
-        context = create_urllib3_context()
-        context.sslsocket_class = type("Socket", (Handshake, ssl.SSLSocket), {})
-        context.sslobject_class = type("Tunnel", (Handshake, ssl.SSLObject), {})  # inside a proxy's TLS
-        host, pool = super().build_connection_pool_key_attributes(request, verify, cert)
-        return host, {**pool, "ssl_context": context}
+        self._context.sslsocket_class = type("Socket", (Handshake, ssl.SSLSocket), {})
+        self._context.sslobject_class = type("Tunnel", (Handshake, ssl.SSLObject), {})  # inside a proxy's TLS

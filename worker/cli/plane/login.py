@@ -14,6 +14,7 @@ from keystoneauth1.identity import v3
 from keystoneauth1.session import Session
 
 from worker.cli.errors import NotDone
+from worker.cli.plane.authority import Verifying
 from worker.cli.plane.config import INTERFACES, AdminCloud
 from worker.cli.plane.loader import QUOTE
 
@@ -142,6 +143,7 @@ def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, Acce
     plugin = _plugin(cloud)
     url = cloud.auth_url
     session = Session(plugin, verify=cloud.ca_file or True, timeout=seconds)
+    session.session.mount("https://", Verifying())
     try:
         return session, cast(AccessInfoV3, plugin.get_access(session))
     except exceptions.SSLError as error:
