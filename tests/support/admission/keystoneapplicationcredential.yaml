@@ -64,6 +64,11 @@ create:
   - {case: an empty list of rules, set: {spec.accessRules: []}, refused: at least 1 items, field: spec.accessRules}
   - {case: a rule twice in other letters, set: {spec.accessRules: [*rule, {<<: *rule, path: "/v2.1/Servers/**"}]}, refused: accessRules has a rule twice, field: spec.accessRules}
   - {case: a rule without a path, set: {spec.accessRules: [{service: compute, method: GET}]}, refused: Required value, field: "spec.accessRules[0].path"}
+  - {case: an empty role, set: {spec.roles: [""]}, refused: at least 1 chars, field: "spec.roles[0]"}
+  - {case: a rule without a service, set: {spec.accessRules: [{method: GET, path: /}]}, refused: Required value, field: "spec.accessRules[0].service"}
+  - {case: a rule without a method, set: {spec.accessRules: [{service: compute, path: /}]}, refused: Required value, field: "spec.accessRules[0].method"}
+  - {case: a service type of 256 bytes, set: {spec.accessRules: [{<<: *rule, service: !times [256, a]}]}, refused: Too long, field: "spec.accessRules[0].service"}
+  - {case: a method of 256 bytes, set: {spec.accessRules: [{<<: *rule, method: !times [256, A]}]}, refused: Too long, field: "spec.accessRules[0].method"}
   - {case: a method that Keystone lacks, set: {spec.accessRules: [{<<: *rule, method: TRACE}]}, refused: Unsupported value, field: "spec.accessRules[0].method"}
   - {case: a service type with a space, set: {spec.accessRules: [{<<: *rule, service: a b}]}, refused: should match, field: "spec.accessRules[0].service"}
   - {case: a relative path in a rule, set: {spec.accessRules: [{<<: *rule, path: servers}]}, refused: should match, field: "spec.accessRules[0].path"}

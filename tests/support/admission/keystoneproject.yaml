@@ -18,6 +18,8 @@ create:
   - {case: an existing project in another domain, set: {spec.existing: true, spec.domainName: corp}, admitted: true}
   - {case: a domain for a new project, set: {spec.domainName: corp}, refused: "domainName needs existing: true", field: spec.domainName}
   - {case: a domain with existing false, set: {spec.existing: false, spec.domainName: corp}, refused: "domainName needs existing: true", field: spec.domainName}
+  - {case: an empty domain, set: {spec.existing: true, spec.domainName: ""}, refused: at least 1 chars, field: spec.domainName}
+  - {case: a domain of 65 bytes, set: {spec.existing: true, spec.domainName: !times [65, a]}, refused: Too long, field: spec.domainName}
   - {case: a domain that ends in a blank, set: {spec.existing: true, spec.domainName: "corp "}, refused: should match, field: spec.domainName}
   - {case: a description for an existing project, set: {spec.existing: true, spec.description: Books}, refused: description is not allowed with existing, field: spec.description}
   - {case: a description with existing false, set: {spec.existing: false, spec.description: Books}, admitted: true}

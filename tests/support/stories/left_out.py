@@ -66,6 +66,10 @@ def _has_restored_finalizer(story: Any) -> bool:
     )
 
 
+def _has_renamed_group(story: Any) -> bool:
+    return story.kind.kind == "KeystoneRoleAssignment" and story.is_renamed()
+
+
 LATE_404 = LeftOut(
     "test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletion",
     event="a gateway answers 404 in Keystone's place",
@@ -98,12 +102,12 @@ RESTORED_CHILD_DELETED = LeftOut(
 )
 _RENAMED = "test_role_ends_although_its_group_was_renamed_and_a_restore_has_lost_the_statuses"
 RESTORED_AFTER_RENAME = LeftOut(
-    _RENAMED, event="the first order is lost and restored without status", when=lambda story: story.is_renamed()
+    _RENAMED, event="the first order is lost and restored without status", when=_has_renamed_group
 )
 RESTORED_WITHOUT_ID_AFTER_RENAME = LeftOut(
     _RENAMED,
     event="the first order is lost and restored with status",
-    when=lambda story: story.is_renamed() and story.lacks_group_id(in_backup=True),
+    when=lambda story: _has_renamed_group(story) and story.lacks_group_id(in_backup=True),
 )
 RENAMED_DURING_RESTORE = LeftOut(
     _RENAMED, event="the administrator renames the group", when=lambda story: story.lacks_group_id()

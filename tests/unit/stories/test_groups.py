@@ -130,7 +130,8 @@ async def test_deletion_during_an_outage_revokes_only_the_ordered_role(story, re
 @story_test
 async def test_role_of_a_group_does_not_count_as_a_users_role_on_the_project(story):
     user = OrderRef(kind=USER, cluster="", namespace=story.tenant, name="ann")
-    story.all_refs = lambda: [user]
+    refs = [*story.all_refs(), user]
+    story.all_refs = lambda: refs
     await story.order(user, secret={"projectRef": {"name": "project"}})
     await story.turns(8)
     assert (await reported(story, user))[0] == "NoRoleOnProject"

@@ -139,13 +139,8 @@ def test_every_reason_of_the_documentation_is_a_label() -> None:
     text = (ROOT / "docs" / "reasons.md").read_text()
     documented = {found[1] for line in text.splitlines() if (found := re.match(r"\| `(\w+)`", line))}
     assert len(documented) > 30
-    assert documented - reasons_of(with_planes(())) <= {
-        "ProjectReady",
-        "CatalogReady",
-        "AccountReady",
-        "DatabaseReady",
-        "DeliveryReady",
-    }
+    # A plane with that default of its CRD has no status for its generation, and so has the label `NotObserved`.
+    assert documented - reasons_of(with_planes(())) == {"NotReported"}
 
 
 # -- time to Ready ----------------------------------------------------------------------------------------------
