@@ -77,6 +77,7 @@ class Results:
     failed: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
     repeated: list[str] = field(default_factory=list)
+    limits: list[str] = field(default_factory=list)
 
     def add(self, other: Results) -> None:
         for name, ids in vars(self).items():
@@ -96,6 +97,8 @@ def read_report(report: Path, exit_code: int, phase: str) -> Results:
         test = f"{case.get('classname', '').replace('.', '/')}.py::{case.get('name')}"
         if case.find("failure") is not None or case.find("error") is not None:
             results.failed.append(test)
+        elif case.find("skipped[@type='pytest.xfail']") is not None:
+            results.limits.append(test)
         elif case.find("skipped") is not None:
             results.skipped.append(test)
         else:
@@ -140,7 +143,7 @@ def after_repeating(first: Results, second: Results) -> Results:
     """A test that failed at first counts as passed only if the second run has passed that very test."""
     mended = [test for test in first.failed if test in second.passed]
     failed = [test for test in dict.fromkeys(first.failed + second.failed) if test not in mended]
-    return Results(first.passed + mended, failed, first.skipped, repeated=mended)
+    return Results(first.passed + mended, failed, first.skipped, repeated=mended, limits=first.limits)
 
 
 async def run_check(name: str) -> Results:
@@ -195,6 +198,8 @@ def summary(results: Results, seconds: float) -> str:
     lines = [f"passed only at the second try: {test}" for test in results.repeated]
     lines += [f"failed: {test}" for test in results.failed]
     counts = f"{len(results.passed)} passed, {len(results.failed)} failed, {len(results.skipped)} skipped"
+    if results.limits:
+        counts += f", {len(results.limits)} known limits"
     if results.repeated:
         counts += f", {len(results.repeated)} repeated"
     minutes, rest = divmod(round(seconds), 60)

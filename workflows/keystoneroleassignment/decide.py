@@ -111,7 +111,8 @@ def _role_not_allowed(inputs: StepInput) -> Verdict | None:
     return _refuse(
         reasons.NOT_ALLOWED,
         f'ControlPlane {plane.key} admits roles {admitted} for namespace "{ref.namespace}" on {ref.location}, not'
-        f" {refused}; the order is frozen until allowedRoles of that entry in spec.namespaceAssignments has the role.",
+        f" {refused}; the order is frozen until allowedRoles of that entry in spec.namespaceAssignments has the role."
+        " Order an admitted role instead, or ask the platform team to allow this one.",
     )
 
 

@@ -67,6 +67,8 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
         sought, field = f"service of the type {filter_.get('type')!r}", "spec.accessRules"
     if korc.pending_external(child):
         message = f"K-ORC finds no {sought} in Keystone. Correct {field}, or ask the platform team to add it."
+        if child.kind != KORC_ROLE:
+            message += " A type is a word such as compute or identity, and not a service's name such as nova."
     elif korc.AMBIGUOUS in korc.latest_message(child):
         message = f"Keystone has more than one {sought}. Remove it from {field}, or ask the platform team to keep one."
     else:

@@ -15,7 +15,8 @@ def dynamic(plane: ControlPlane) -> gates.Gate | None:
     if not plane.issues_credentials:
         return gates.Gate(
             reason=reasons.DYNAMIC_UNAVAILABLE,
-            message=f"ControlPlane {plane.key} issues no database credentials to orders: {_why_no_credentials(plane)}.",
+            message=f"ControlPlane {plane.key} issues no database credentials to orders: {_why_no_credentials(plane)}."
+            " Ask the platform team for a plane with databases, and order from that one instead.",
             requeue_after=REFRESH_SECONDS,
         )
     if not plane.db_credentials_ready:

@@ -51,7 +51,8 @@ def locked_out(order: OrderRef, lockout: Lockout) -> Gate:
 def plane_not_found(plane_key: str) -> Gate:
     return Gate(
         reason=CONTROL_PLANE_NOT_FOUND,
-        message=f"ControlPlane {plane_key} does not exist; the order is served once it does.",
+        message=f"ControlPlane {plane_key} does not exist; the order is served once it does. If spec.controlPlaneRef has"
+        " a wrong name or lacks the plane's namespace, delete this order and create it again.",
         requeue_after=WAIT_SECONDS,
     )
 
@@ -68,7 +69,8 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
     return Gate(
         reason=NAMESPACE_NOT_ASSIGNED,
         message=f"No entry of spec.namespaceAssignments on ControlPlane {plane_key} assigns namespace"
-        f" {order.namespace!r} on {order.location}; the order is frozen until one does.",
+        f" {order.namespace!r} on {order.location}; the order is frozen until one does. Ask the platform team to"
+        " add the entry.",
         requeue_after=FROZEN_SECONDS,
     )
 
