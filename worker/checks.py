@@ -52,7 +52,7 @@ async def check_cluster(
     known = (*needed, KORC_REGION)  # endpoints do without regions
     others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in known]
     if missing := await _unserved(cluster, others, settings.operator_namespace):
-        _log.warning("the management cluster does not serve %s: orders that need them will report it", missing)
+        _log.info("the management cluster does not serve %s: orders that need them will report it", missing)
     if not settings.serve_beside_reference:
         await _check_alone(cluster, settings.reference_namespace)
 

@@ -37,6 +37,8 @@ async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
         value += b"\n"
     sys.stdout.buffer.write(value)
     sys.stdout.flush()
+    if chosen == "clouds.yaml" and "cacert" in data and sys.stderr.isatty():
+        complain("Keystone has a CA of its own. Save the key cacert too, and name that file in OS_CACERT")
     return 0
 
 

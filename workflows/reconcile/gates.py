@@ -51,8 +51,8 @@ def locked_out(order: OrderRef, lockout: Lockout) -> Gate:
 def plane_not_found(plane_key: str) -> Gate:
     return Gate(
         reason=CONTROL_PLANE_NOT_FOUND,
-        message=f"ControlPlane {plane_key} does not exist; the order is served once it does. If spec.controlPlaneRef has"
-        " a wrong name or lacks the plane's namespace, delete this order and create it again.",
+        message=f"ControlPlane {plane_key} does not exist; the order is served once it does. If spec.controlPlaneRef"
+        " has a wrong name or lacks the plane's namespace, delete this order and create it again.",
         requeue_after=WAIT_SECONDS,
     )
 
