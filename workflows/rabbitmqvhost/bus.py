@@ -77,8 +77,6 @@ class Answers:
     narrowed   those of them whose permission is less than the declared one
     others     foreign users that have the name of a generation, as far as they were looked up
     connected  the replaced users that have a connection
-    lingering  the users that have no permission any more, and still have a connection to the vhost. They are
-               looked up only while a revocation or a removal is to be confirmed
     logins     the results of the logins that were tried
     """
 
@@ -89,7 +87,6 @@ class Answers:
     narrowed: frozenset[int] = frozenset()
     others: frozenset[int] = frozenset()
     connected: frozenset[int] = frozenset()
-    lingering: frozenset[int] = frozenset()
     logins: Mapping[int, LoginResult] = field(default_factory=dict)
 
     @property

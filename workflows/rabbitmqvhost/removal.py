@@ -73,20 +73,15 @@ def decide_users(topology: Topology, kept: Collection[int], answers: Answers, se
     )
 
 
-def describe_unclosed(topology: Topology, bus: Bus, lingering: Collection[int]) -> tuple[str, ...]:
-    """Returns what has to happen before deleted users count as disconnected. Each text continues "Waiting for ...".
+def describe_unclosed(bus: Bus) -> tuple[str, ...]:
+    """Returns what has to happen before deleted users count as disconnected. The text continues "Waiting for ...".
 
     RabbitMQ closes a deleted user's connections once, and skips the nodes that it cannot reach. Its list of connections
-    omits those nodes too.
+    is no proof, because it can keep the entries of such a user's closed connections forever.
     """
     if bus.lacks_replica:
         return (f"all replicas of {bus} to be ready, because an unreachable node keeps a deleted user's connections",)
-    names = [topology.user_name(number) for number in sorted(lingering)]
-    return tuple(
-        f"the connections of the deleted user {name!r} to be closed (the broker's administrator closes them with"
-        f" `rabbitmqctl close_all_user_connections {name} revoked`)"
-        for name in names
-    )
+    return ()
 
 
 def decide_lost_vhost(topology: Topology, answers: Answers, seen: Seen) -> Removing | None:

@@ -164,17 +164,10 @@ class Users(Overlap):
         return super().with_revocation_confirmed()
 
     @property
-    def awaits_confirmation(self) -> bool:
-        """True if a `rotate --now` has been requested, and the status does not confirm it yet."""
-        return self.revoked > (self.status.revoked_generation or 0)
-
-    @property
     def unclosed(self) -> tuple[str, ...]:
         """Returns why a user that `rotate --now` has ended may still be connected."""
-        if not self.awaits_confirmation:
-            return ()
-        revoked_users = {number for number in self.terms.answers.lingering if number <= self.revoked}
-        return describe_unclosed(self.terms.topology, self.terms.bus, revoked_users)
+        is_confirmed = self.revoked <= (self.status.revoked_generation or 0)
+        return () if is_confirmed else describe_unclosed(self.terms.bus)
 
     @cached_property
     def old_users(self) -> dict[int, OldUser]:

@@ -68,19 +68,14 @@ class Broker:
             return self._demands_certificate()
         return ""
 
-    async def ask(
-        self, topology: Topology, seen: Seen, wanted: Callable[[Answers], int] | None = None, *, lingering: bool = False
-    ) -> Answers:
+    async def ask(self, topology: Topology, seen: Seen, wanted: Callable[[Answers], int] | None = None) -> Answers:
         """Asks the management API about the vhost and its users. A failure is returned in `Answers.error`.
 
-        wanted     returns the generation that is to be made. Its user name is looked up too, because it may be taken
-        lingering  also looks for connections of users that have ended
+        wanted  returns the generation that is to be made. Its user name is looked up too, because it may be taken
         """
         try:
             async with self.api() as api:
                 answers = await _vhost_and_users(api, topology, seen)
-                if lingering and answers.tags is not None:
-                    answers = replace(answers, lingering=await _lingering(api, topology, answers))
                 if wanted is None:
                     return answers
                 return await _with_foreign_users(api, topology, seen, answers, wanted)
@@ -198,14 +193,6 @@ async def _vhost_and_users(api: rabbitmq.Management, topology: Topology, seen: S
         others=frozenset(others),
         connected=frozenset(connected),
     )
-
-
-async def _lingering(api: rabbitmq.Management, topology: Topology, answers: Answers) -> frozenset[int]:
-    """Returns the generations that are connected to the vhost, although they have no permission in it."""
-    # The list for one vhost comes from statistics, which lag behind and may be turned off.
-    connections = await api.get("connections", columns="user,vhost") or ()
-    users = {connection.get("user", "") for connection in connections if connection.get("vhost") == topology.vhost_name}
-    return frozenset(map(topology.generation_of, users)) - {0, *answers.permitted, *answers.others}
 
 
 async def _uses_other_vhosts(api: rabbitmq.Management, user: str, vhost: str) -> bool:

@@ -36,7 +36,7 @@ async def remove_users(ctx: StepContext) -> Removing:
 
 
 async def end_users(ctx: StepContext, *, drops_vhost: bool) -> Removing:
-    """Removes all users of the order, and waits until the broker shows that none is connected."""
+    """Removes all users of the order, and waits until all replicas of the broker are ready."""
 
     def decide(topology: Topology, answers: Answers | None, seen: Seen) -> Removing:
         if answers is None:
@@ -113,11 +113,12 @@ async def _remove(ctx: StepContext, decide: _Decide, *, until_disconnected: bool
             # Without a vhost there is no connection, and a vhost that no order has made has had no user of an order.
             had_users = TAG in (answers.tags or ()) or (has_trace and answers.tags is not None)
             if until_disconnected and had_users and not removing.left:
-                return replace(removing, left=removal.describe_unclosed(topology, rabbit.bus, answers.lingering))
+                return replace(removing, left=removal.describe_unclosed(rabbit.bus))
             return removing
 
-        ask = partial(rabbit.ask, topology, lingering=until_disconnected)
-        return await children.converge(ctx, projection, lambda: ask(projection.seen), decide_if_answered)
+        return await children.converge(
+            ctx, projection, lambda: rabbit.ask(topology, projection.seen), decide_if_answered
+        )
 
 
 async def _remove_unchecked(ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide) -> Removing:

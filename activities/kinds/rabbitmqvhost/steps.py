@@ -116,10 +116,7 @@ async def _provision(ctx: StepContext, projection: Projection, topology: Topolog
         return Users(replace(terms, answers=answers), status, projection.seen).recovered()
 
     async def ask() -> Answers:
-        is_revoking = users(Answers()).awaits_confirmation
-        answers = await rabbit.ask(
-            topology, projection.seen, lambda answers: users(answers).wanted, lingering=is_revoking
-        )
+        answers = await rabbit.ask(topology, projection.seen, lambda answers: users(answers).wanted)
         wanted = users(answers).wanted
         await projection.get_missing(topology.secret(wanted), topology.user(wanted), topology.permission(wanted))
         # The logins come last, or the list of connections would contain them.

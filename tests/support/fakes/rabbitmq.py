@@ -20,7 +20,6 @@ class FakeBroker:
     permissions  pairs of vhost and user
     narrowed     the users whose permission an administrator has narrowed
     connected    the users that have a connection
-    cut_off      those of them whose connection is on a node that the others cannot reach
     dropped      the vhosts that were deleted, in order
     refuses      the kind of object that it answers with a 400
     logins       the address and the TLS settings of each login
@@ -31,7 +30,6 @@ class FakeBroker:
     permissions: set[tuple[str, str]] = field(default_factory=set)
     narrowed: set[str] = field(default_factory=set)
     connected: set[str] = field(default_factory=set)
-    cut_off: set[str] = field(default_factory=set)
     dropped: list[str] = field(default_factory=list)
     refuses: str = ""
     up: bool = True
@@ -43,7 +41,7 @@ class FakeBroker:
 
     def delete_user(self, user: str) -> None:
         self.users.pop(user, None)
-        self.connected -= {user} - self.cut_off
+        self.connected.discard(user)
         self.permissions = {pair for pair in self.permissions if pair[1] != user}
 
     def delete_vhost(self, vhost: str) -> None:
@@ -80,8 +78,6 @@ class FakeBroker:
                 return [{"vhost": vhost} for vhost, user in self.permissions if user == name]
             case ("connections", "username", name):
                 return [{"name": "a client"}] if name in self.connected else []
-            case ("connections",):
-                return [{"user": user, "vhost": user.rpartition("-v")[0]} for user in self.connected - self.cut_off]
         return None
 
     def _permission(self, user: str) -> dict[str, str]:

@@ -387,7 +387,6 @@ async def test_end_of_a_user_is_not_confirmed_while_a_node_may_keep_its_connecti
     await served(story)
     user = f"{story.vhost()}-v1"
     story.broker.connected.add(user)
-    story.broker.cut_off.add(user)
     await story.report(True, whole=False)
     lockout = LockedOut(story)
     if act == "rotate --now":
@@ -409,8 +408,5 @@ async def test_end_of_a_user_is_not_confirmed_while_a_node_may_keep_its_connecti
 
     assert "all replicas" in await obstacle()
     assert user not in story.broker.users
-    story.broker.cut_off.clear()
     await story.report(True)
-    assert f"close_all_user_connections {user}" in await obstacle()
-    await story.clients_disconnect()
     assert await obstacle() == ""
