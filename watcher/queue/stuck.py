@@ -17,8 +17,10 @@ from dataclasses import dataclass
 from watcher import metrics
 from watcher.index.orders import Index
 from watcher.queue.signals import NotAccepted, Signaller
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.lockout import contract
 from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
 
 SEARCH_SECONDS = 15.0
 _PER_SECOND = 10
@@ -46,6 +48,9 @@ class StuckRuns:
         self._restarts: dict[OrderRef, _Restart] = {}
 
     async def run(self) -> None:
+        # Prometheus sees no increase in a series that begins at 1, so the alert would miss a kind's first restart.
+        for kind in {*(workflow.kind.name for workflow in REGISTRY.workflows), CONTROL_PLANE.kind, contract.WORKFLOW}:
+            metrics.RESTARTS.add(0, {"kind": kind})
         level = logging.WARNING
         while True:
             await asyncio.sleep(SEARCH_SECONDS)
