@@ -123,8 +123,13 @@ class Run:
     async def _products_audit(self) -> list[Violation]:
         shell = Shell(self.stage, self.stage.stack.folder, **for_openbao(self.stage))
         found = json.loads(await shell.run("c5c3-orders audit --plane openstack/cp -o json || true"))
-        findings = [each["text"] for each in found["findings"]]
+        findings = [each["text"] for each in found["findings"] if not self._is_about_a_service_made_by_hand(each)]
         return [Violation("audit", text) for text in (*findings, *found["errors"])]
+
+    def _is_about_a_service_made_by_hand(self, finding: dict[str, str]) -> bool:
+        """The audit rightly reports a service that people have added beside an ordered one of its type."""
+        services = [made.id for made in self.people.foreign if made.collection == "services"]
+        return finding["problem"] == "same type" and any(id_ in finding["text"] for id_ in services)
 
     async def clear(self) -> list[Violation]:
         for bundle in self.bundles:

@@ -268,7 +268,9 @@ async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_oth
 
 async def test_the_pages_uninstall_leaves_only_the_idle_policy(person):
     shell = person.shell()
-    await shell.run(f"{PREPARE.text.replace('--server-side', '--server-side --force-conflicts')}{UNINSTALL.text}")
+    await shell.run(PREPARE.text.replace("--server-side", "--server-side --force-conflicts"))
+    await shell.run("kubectl wait crd --all --for=condition=Established && kubectl api-resources")
+    await shell.run(UNINSTALL.text)
     kinds = "crd,clusterrole,clusterrolebinding,validatingadmissionpolicy,validatingadmissionpolicybinding,namespace"
     left = [name for name in (await shell.run(f"kubectl get {kinds} -o name")).split() if "c5c3" in name]
     assert [name.partition("/")[2] for name in left] == ["plane-namespaces.c5c3.io"] * 2

@@ -241,7 +241,6 @@ async def test_doctor_finds_each_of_many_simultaneous_faults_with_a_remedy(
         ("orders", (f"child Project openstack/{orphan}", "is gone"), f"projects.openstack.k-orc.cloud {orphan}"),
         ("orders", (f"claim Lease openstack/{orphan}", "is gone"), f"leases.coordination.k8s.io {orphan}"),
         ("orders", (f"Database team-b/{orphan} on cluster edge-1", "is gone"), f"databases.k8s.mariadb.com {orphan}"),
-        ("orders", (f"team-a/{held.name}", "is being deleted for"), f"explain KeystoneProject team-a/{held.name}"),
         ("planes", (f"{namespace}/broken", "AdminCredentialReady is not True"), "start its operator"),
         ("planes", (f"{namespace}/broken", f"SecretStore {namespace}/lost is not Ready"), "OpenBao"),
         ("planes", (f"{namespace}/hollow", f"Secret {namespace}/none", "is missing"), "operator"),
@@ -252,6 +251,10 @@ async def test_doctor_finds_each_of_many_simultaneous_faults_with_a_remedy(
         check = found(said, *words)
         assert (check["area"], check["state"]) == (area, "fail"), check
         assert remedy in check["remedy"], check
+    # The tenant's own order holds this deletion, so the installation is not at fault.
+    deletion = found(said, f"team-a/{held.name}", "is being deleted for")
+    assert (deletion["area"], deletion["state"]) == ("orders", "warn"), deletion
+    assert f"explain KeystoneProject team-a/{held.name}" in deletion["remedy"]
     assert shown.code == 1
     assert shown.too_long(120) == []
     assert not [each for each in real_stack.secrets if each in said.out + shown.out]
