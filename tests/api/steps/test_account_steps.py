@@ -360,9 +360,9 @@ async def test_refused_role_still_leaves_user_and_project_ids_in_the_status(regi
     }  # fmt: skip
 
 
-async def test_error_names_the_child_that_could_not_be_created(registered: Registered) -> None:
+async def test_error_names_the_child_that_the_api_server_refuses(registered: Registered) -> None:
     ref = await ordered(registered, project={"name": "p" * 65, "create": False})
     with pytest.raises(ApplicationError) as caught:
         await run(registered.steps.provision_account, await registered.world.inputs(ref))
     child = f"{registered.world.plane_ns}/{registered.name(ref, 'project')}"
-    assert caught.value.message.startswith(f"creating Project {child}: 422 ")
+    assert caught.value.message.startswith(f"applying Project {child}: 422 ")
