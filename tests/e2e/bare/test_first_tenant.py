@@ -14,7 +14,7 @@ import signal
 import subprocess
 import sys
 import sysconfig
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 
 import psutil
@@ -24,6 +24,7 @@ from temporalio.client import Client
 
 from deploy.local import kube, stack
 from deploy.local.keystone_api import KeystoneAPI
+from deploy.local.part import PartError
 from deploy.local.parts import external_plane, keystone, temporal
 from tests import ROOT
 from tests.support import shown
@@ -145,8 +146,11 @@ async def _only_korcs_definitions(stage):
         definitions = await kube.items(stage.stack, "management", CRDS)
         return [each["metadata"]["name"] for each in definitions if each["spec"]["group"] != "openstack.k-orc.cloud"]
 
+    # Their finalizer has no objects to wait for. The API server has left it on a definition that was only just made.
     for name in await others():
         await stage.delete("management", CRDS, None, name)
+        with suppress(PartError):  # it is gone already
+            await kube.patch(stage.stack, "management", CRDS, None, name, {"metadata": {"finalizers": None}})
     await until(others, lambda names: not names)
 
 
