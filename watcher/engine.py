@@ -214,11 +214,19 @@ class Engine:
                 self.queue.add_to_backlog((), [ref for ref in here if ref.kind == source.kind.kind])
 
         def enqueue(
-            orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, origin: Hashable | None = None
+            orders: Iterable[OrderRef],
+            *,
+            irrelevant_when_ready: bool = False,
+            origin: Hashable | None = None,
+            can_wait: bool = False,
         ) -> None:
             affected = list(orders)
             self.queue.enqueue(
-                affected, of_child=source.is_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin
+                affected,
+                of_child=source.is_child,
+                irrelevant_when_ready=irrelevant_when_ready,
+                origin=origin,
+                can_wait=can_wait,
             )
             if source.is_child:
                 self._lockouts.children_changed(affected)

@@ -35,7 +35,12 @@ class Enqueue(Protocol):
     """Enqueues orders. `WorkQueue.enqueue` describes the parameters."""
 
     def __call__(
-        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, origin: Hashable | None = None
+        self,
+        orders: Iterable[OrderRef],
+        *,
+        irrelevant_when_ready: bool = False,
+        origin: Hashable | None = None,
+        can_wait: bool = False,
     ) -> None: ...
 
 
@@ -312,10 +317,12 @@ class EventHandler:
 
         `body` is None if the order is gone.
         """
-        others = self._index.links.update(ref, body)
+        links = self._index.links
+        others = links.update(ref, body)
         # During the first list every reference is new. `watcher.queue.start` decides which orders are signalled then.
-        if others and not self._first:
-            self._enqueue(others)
+        if not self._first:
+            for other in others:
+                self._enqueue([other], can_wait=links.can_wait(other, ref))
 
     def _is_undeclared(self, event: _Event) -> bool:
         """True for a live child that its order does not declare. A reconciliation must remove it."""

@@ -1,19 +1,33 @@
 """Tracks the references between orders.
 
-The source of a reference is signalled when its target's status changes. The target is signalled when a source appears
-or goes, because sources hold its deletion.
+The source of a reference is signalled when its target changes. The target is signalled when a source goes, because
+sources hold its deletion.
+
+A team's orders are applied and deleted together, and each reports its wait once. Until it can go on, a reconciliation
+would only reword that report, so `can_wait` lets the work queue put the signal off.
 """
 
 from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator, Sequence
+from enum import Enum, auto
 from typing import NamedTuple
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
 from workflows.declaration.references import Reference
+from workflows.keystone.membership import WAITING_FOR_ORDER
 from workflows.reconcile.order import OrderRef
+
+
+class _State(Enum):
+    """How far an order has come. It is WAITING while it has no status, or waits for the orders that it refers to."""
+
+    WAITING = auto()
+    USABLE = auto()
+    FAILED = auto()
+    DELETING = auto()
 
 
 class _End(NamedTuple):
@@ -26,6 +40,10 @@ class _End(NamedTuple):
     key: tuple[str, ...]
     is_target: bool
 
+    @property
+    def opposite(self) -> _End:
+        return self._replace(is_target=not self.is_target)
+
 
 class References:
     """An index of both ends of every reference. `edits` counts its changes."""
@@ -35,6 +53,7 @@ class References:
         self._references = references
         self._ends: dict[OrderRef, frozenset[tuple[_End, bytes]]] = {}
         self._orders: dict[_End, set[OrderRef]] = {}
+        self._states: dict[OrderRef, _State] = {}
 
     def update(self, ref: OrderRef, body: Object | None) -> set[OrderRef]:
         """Records an order's references, or removes them for None. Returns the linked orders that need a signal."""
@@ -48,18 +67,51 @@ class References:
                 del self._orders[end]
         for end, _ in after:
             self._orders.setdefault(end, set()).add(ref)
-        if after:
+        self._states.pop(ref, None)
+        if body and after:
             self._ends[ref] = after
-        opposite = (end._replace(is_target=not end.is_target) for end, _ in before ^ after)
-        return {other for end in opposite for other in self._orders.get(end, ())} - {ref}
+            self._states[ref] = _state_of(body)
+
+        linked: set[OrderRef] = set()
+        for end, state in before ^ after:
+            others = self._orders.get(end.opposite, set())
+            is_new_source = not end.is_target and (end, state) in after
+            # Only a deleted target reports its sources.
+            linked.update(other for other in others if not is_new_source or self._states[other] is _State.DELETING)
+        return linked - {ref}
+
+    def can_wait(self, ref: OrderRef, changed: OrderRef) -> bool:
+        """True if the order `ref` cannot go on yet, although the linked order `changed` has changed or is gone."""
+        if self._states[ref] is _State.DELETING:
+            # An order that is being deleted itself releases nothing before it is gone.
+            return self._states.get(changed) is _State.DELETING or self._is_held(ref)
+        if self._states[ref] is not _State.WAITING or changed not in self._states:
+            return False
+        targets = {self._states[target] for target in self._targets(ref)}
+        return _State.WAITING in targets and targets <= {_State.WAITING, _State.USABLE}
+
+    def _targets(self, ref: OrderRef) -> Iterator[OrderRef]:
+        """Yields the orders that this one depends on. It refers to orders of its own kind only to find duplicates."""
+        for end, _ in self._ends[ref]:
+            if not end.is_target and end.reference.target != end.reference.source:
+                yield from self._orders.get(end.opposite, ())
+
+    def _is_held(self, ref: OrderRef) -> bool:
+        """True if a source is sure to hold the order's deletion."""
+        for end, _ in self._ends[ref]:
+            if not (end.is_target and end.reference.hold and end.opposite in self._orders):
+                continue
+            # With `only`, another target may serve the sources instead.
+            if end.reference.only is None or len(self._orders[end]) == 1:
+                return True
+        return False
 
     def digest(self, ref: OrderRef) -> int:
         """Returns a number that changes when an order linked to this one appears or goes, or when a target changes."""
         total = 0
         for end, _ in self._ends.get(ref, ()):
-            opposite = end._replace(is_target=not end.is_target)
-            for other in self._orders.get(opposite, ()):
-                states = (state for other_end, state in self._ends[other] if other_end == opposite)
+            for other in self._orders.get(end.opposite, ()):
+                states = (state for other_end, state in self._ends[other] if other_end == end.opposite)
                 total += sum(zlib.crc32(other.workflow_id.encode() + state) for state in states)
         return total
 
@@ -72,3 +124,15 @@ class References:
             if reference.target.kind == ref.kind:
                 state = changes.digest([changes.spec_only(body), body.get("status")])
                 yield _End(reference, (*place, *reference.target_key(ref.name, spec)), True), state
+
+
+def _state_of(body: Object) -> _State:
+    if not changes.not_deleted(body):
+        return _State.DELETING
+    conditions = changes.raw_conditions(body)
+    # One True condition is enough: a user's delivery may wait for the very role that waits for the user.
+    if any(condition.get("status") == "True" for condition in conditions):
+        return _State.USABLE
+    if not conditions or changes.unmet_reasons(body) & WAITING_FOR_ORDER:
+        return _State.WAITING
+    return _State.FAILED

@@ -7,6 +7,8 @@ Events of children are folded for longer, because a step that has just written a
 reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
 when it is due and all its events are irrelevant to a Ready order.
 
+An order that still waits for other orders gets their events late, unless the event that ends its wait comes first.
+
 Tenants take turns among the signals that are due, so one tenant's batch does not delay the others. Among a tenant's
 own orders, deletions and due rotations go first.
 """
@@ -44,7 +46,8 @@ class Rates:
 
     fold        minimum interval between two signals to an order
     fold_child  that interval for events of children; longer, as a signal costs four history events and a workflow task
-    hold        the longest time that events of children are held back while their order has no current status
+    hold        the longest time that events of children are held back while their order has no current status, and
+                events of other orders while it waits for them
     per_second  signals per second in total, with a burst of one second's worth
     cold        signals per second to converged orders at a cold start
     """
@@ -155,20 +158,24 @@ class WorkQueue:
         of_child: bool = False,
         irrelevant_when_ready: bool = False,
         origin: Hashable | None = None,
+        can_wait: bool = False,
     ) -> None:
         """Schedules a signal for each order.
 
         of_child               the event came from a child
         irrelevant_when_ready  a Ready order can ignore the event
         origin                 a key for the object; a later event with the same key supersedes this event
+        can_wait               the event only changes the wording of the order's wait
         """
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
+        if can_wait:
+            fold = self._rates.hold  # so that any other event brings the signal forward
         for ref in map(self._index.names.served, orders):
             # This signal is sure to be sent, so it replaces the one in the backlog. Any other may be dropped later.
             if not irrelevant_when_ready and origin is None:
                 self._backlog.discard(ref)
-            due = max(now, self._signalled_at.get(ref, 0.0) + fold)
+            due = now + fold if can_wait else max(now, self._signalled_at.get(ref, 0.0) + fold)
             signal = self._pending.get(ref)
             if signal is None:
                 signal = _Signal(now, due, fold)

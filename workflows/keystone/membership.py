@@ -23,6 +23,8 @@ WAITING_FOR_USER = "WaitingForUser"
 WAITING_FOR_PROJECT = "WaitingForProject"
 PLANE_MISMATCH = "ControlPlaneMismatch"
 NO_ROLE = "NoRoleOnProject"
+WAITING_FOR_ORDER = frozenset({WAITING_FOR_USER, WAITING_FOR_PROJECT, NO_ROLE})
+"""The reasons of an order that does nothing until the orders that it refers to are ready."""
 
 REFERENCED_BY_ASSIGNMENTS = "ReferencedByRoleAssignments"
 REFERENCED_BY_CREDENTIALS = "ReferencedByApplicationCredentials"

@@ -35,6 +35,7 @@ class House:
     def __init__(self, registry: Registry = REGISTRY) -> None:
         self.index = Index(registry)
         self.signalled: list[OrderRef] = []
+        self.put_off: list[OrderRef] = []
         self.irrelevant_when_ready: list[bool] = []
         self.cold: Sequence[OrderRef] | None = None
         self._handlers: dict[tuple[str, str], EventHandler] = {}
@@ -50,9 +51,14 @@ class House:
         return signalled
 
     def _enqueue(
-        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, origin: Hashable | None = None
+        self,
+        orders: Iterable[OrderRef],
+        *,
+        irrelevant_when_ready: bool = False,
+        origin: Hashable | None = None,
+        can_wait: bool = False,
     ) -> None:
-        self.signalled += orders
+        (self.put_off if can_wait else self.signalled).extend(orders)
         self.irrelevant_when_ready.append(irrelevant_when_ready)
 
     def _cold(self, unconverged: Sequence[OrderRef]) -> None:
@@ -125,7 +131,7 @@ def test_creation_of_a_child_signals_nothing_but_its_first_status_does(house: Ho
 def test_referring_order_signals_its_project_in_the_same_namespace_and_cluster(house: House, kind: Kind) -> None:
     source = OrderRef(kind=kind.kind, cluster="", namespace="team-a", name="on-reporting")
     house.handler(kind).on_event("ADDED", naming("reporting"))
-    assert house.changed() == {source, ref()}
+    assert house.changed() == {source}, "a project that is not being deleted does not depend on its sources"
     house.handler(kind).on_event("ADDED", naming("reporting", "team-b"))
     assert {each.kind for each in house.changed()} == {kind.kind}
     house.handler(KEYSTONE_PROJECT).on_event("MODIFIED", ready(order()))
