@@ -28,8 +28,9 @@ from tests.bench.desk import Desk, Unexpected
 from tests.bench.rounds import PHASES, WARM_UP, WAYS, Bench
 from tests.bench.services import ServiceDesk
 from tests.bench.table import Row, printed
+from tests.bench.teams import TeamDesk
 
-DESKS: dict[str, type[Desk]] = {"project": Desk, "service": ServiceDesk}
+DESKS: dict[str, type[Desk]] = {"project": Desk, "service": ServiceDesk, "team": TeamDesk}
 PARTS = ("planes", "controllers-management", "controllers-target", "worker", "watcher")
 RESULTS = Path(__file__).parent / "results"
 PRODUCT = ("worker", "watcher", "temporal")
@@ -39,19 +40,24 @@ PRODUCT = ("worker", "watcher", "temporal")
 class Limits:
     """A kind's limits: ratios to the manual method, requests and events per order, and processor time to one alone."""
 
-    one: float
-    batch: float
+    one: float | None
+    batch: float | None
     requests: int
     events: int
     resync: int = 12
     processor: float = 1.2
 
 
-LIMITS = {"project": Limits(1.3, 1.2, 15, 40), "service": Limits(1.25, 1.25, 60, 40)}
+LIMITS = {
+    "project": Limits(1.3, 1.2, 15, 40),
+    "service": Limits(1.25, 1.25, 60, 40),
+    # A team's manual method delivers nothing, so the ratios to it have no limit. The events are its credential's.
+    "team": Limits(None, None, 130, 80),
+}
 
 
 async def _up(kind: str, instance: str) -> Stack:
-    return await stack.up(instance, [*PARTS, *(["stores", "standin-roleassignment"] if kind == "service" else [])])
+    return await stack.up(instance, [*PARTS, *(["stores", "standin-roleassignment"] if kind != "project" else [])])
 
 
 async def measure_against(commit: str, kind: str, instance: str, sizes: list[int], turns: int) -> str:
@@ -94,6 +100,7 @@ def _rows(compared: dict[str, Any], phase: str, one: dict[str, Any], limits: Lim
     count, rounds, alone = compared["count"], compared["ordered"], compared is one
     by_hand, ordered = (statistics.median(each[phase]["seconds"] for each in compared[way]) for way in WAYS)
     requests = statistics.median(sum(each[phase]["requests"].values()) for each in rounds) / count
+    actions = statistics.median(each[phase]["actions"] for each in rounds) / count
     limit = limits.batch if not alone else limits.one if phase == "Ready" else None
     what = "  processor time per order, and its ratio to one alone"
     spent = Row.seconds(what, _spent(one, phase), _spent(compared, phase), None if alone else limits.processor)
@@ -102,6 +109,7 @@ def _rows(compared: dict[str, Any], phase: str, one: dict[str, Any], limits: Lim
             f"{count} {'alone' if alone else 'at once'} {phase}, median of {len(rounds)}", by_hand, ordered, limit
         ),
         Row.counted("  requests per order", round(requests, 1), None if alone else limits.requests),
+        Row.counted("  Temporal actions per order", round(actions, 1)),
         replace(spent, baseline=""),
     ]
 

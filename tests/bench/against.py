@@ -60,7 +60,7 @@ async def _switch_to(here: Stack, tree: Path) -> None:
 
 
 def rows(theirs: Rounds, ours: Rounds) -> list[Row]:
-    """The medians of duration, requests and processor time, for each batch size and phase."""
+    """The medians of duration, requests, actions and processor time, for each batch size and phase."""
     table = []
     for count in ours:
         for phase in PHASES:
@@ -69,6 +69,7 @@ def rows(theirs: Rounds, ours: Rounds) -> list[Row]:
             table += [
                 Row.seconds(f"{count} {phase}, median of {len(ours[count])}", before["seconds"], after["seconds"]),
                 Row.counted("  requests per order", after["requests"], baseline=before["requests"]),
+                Row.counted("  Temporal actions per order", after["actions"], baseline=before["actions"]),
                 Row.seconds("  processor time of worker and watcher per order", before["cpu"], after["cpu"]),
             ]
     return table
@@ -80,5 +81,6 @@ def _medians(rounds: Sequence[Took], count: int) -> dict[str, float]:
     return {
         "seconds": statistics.median(took.seconds for took in rounds),
         "requests": round(requests / count, 1),
+        "actions": round(statistics.median(took.actions for took in rounds) / count, 1),
         "cpu": cpu / count,
     }

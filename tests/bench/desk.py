@@ -121,6 +121,8 @@ class Desk:
     """The kinds of the children that are made by hand beside the plane."""
     beside: tuple[Kind, ...] = ()
     """The kinds of the children beside the order."""
+    ordered_kinds: tuple[Kind, ...] = ()
+    """The kinds of orders that are placed together, if `kind` is not the only one."""
 
     def __init__(self, stack: Stack, *, plain: bool = False) -> None:
         self._stack = stack
@@ -158,8 +160,8 @@ class Desk:
     def places(self) -> list[tuple[Kind, str]]:
         return [(kind, self.plane.namespace) for kind in self.made] + [(kind, NAMESPACE) for kind in self.beside]
 
-    def orders(self, batch: str) -> AbstractAsyncContextManager[Snapshot]:
-        return Snapshot(self.cluster, self.kind, NAMESPACE, {LABEL: batch}).open()
+    def orders(self, batch: str, kind: Kind | None = None) -> AbstractAsyncContextManager[Snapshot]:
+        return Snapshot(self.cluster, kind or self.kind, NAMESPACE, {LABEL: batch}).open()
 
     async def order(self, name: str, batch: str, *, namespace: str = NAMESPACE, plane: tuple[str, str] = PLANE) -> None:
         body = {
@@ -230,7 +232,10 @@ class Desk:
     async def clear(self, batch: str) -> float:
         """Deletes the batch's orders, or else its children, dependents first. Returns seconds until all are gone."""
         async with AsyncExitStack() as stack:
-            snapshots = {(self.kind, NAMESPACE): await stack.enter_async_context(self.orders(batch))}
+            snapshots = {
+                (kind, NAMESPACE): await stack.enter_async_context(self.orders(batch, kind))
+                for kind in self.ordered_kinds or (self.kind,)
+            }
             if not snapshots[self.kind, NAMESPACE].present:
                 for place in (*self.places(), (SECRET, NAMESPACE)):
                     snapshot = Snapshot(self.cluster, *place, {LABEL: batch})

@@ -1,4 +1,4 @@
-"""Counts an order's history events, across continue-as-new."""
+"""Counts an order's history events, across continue-as-new, and the actions that Temporal Cloud would bill."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ import time
 from collections import Counter
 from collections.abc import Collection
 
+import aiohttp
+from prometheus_client.parser import text_string_to_metric_families
 from temporalio.api.enums.v1 import EventType
 from temporalio.api.history.v1 import HistoryEvent
 from temporalio.client import Client
@@ -18,6 +20,15 @@ from deploy.local.parts import temporal
 
 async def connect(stack: Stack) -> Client:
     return await Client.connect(temporal.address(stack), data_converter=pydantic_data_converter)
+
+
+async def actions(metrics_port: int) -> int:
+    """Reads the server's own counter, which lags by a second. It omits the updates by which tests skip time."""
+    async with aiohttp.request("GET", f"http://127.0.0.1:{metrics_port}/metrics") as response:
+        lines = [line for line in (await response.text()).splitlines() if line.startswith("action{")]
+    samples = [each for family in text_string_to_metric_families("\n".join(lines)) for each in family.samples]
+    ours = [each for each in samples if each.labels["namespace"] == "default"]
+    return int(sum(each.value for each in ours if "Options" not in each.labels["operation"]))
 
 
 async def count(client: Client, workflow_id: str) -> int:

@@ -24,20 +24,20 @@ from tests.support import audit
 WARM_UP = 2
 PHASES = ("Ready", "deleted")
 WAYS = ("by hand", "ordered")
-PAUSE_SECONDS = 1.0
-"""The pause before a deletion. Temporal delays a teardown by a second if the order's workflow is younger than this."""
 
 
 @dataclass(frozen=True)
 class Took:
     """One phase of a round: its duration, processor seconds by part, and the operator's requests by verb and kind.
 
-    stolen  the share of the processor that the host of a virtual machine withheld meanwhile
+    actions  those that Temporal Cloud would bill. They and the requests are counted until two seconds after the phase
+    stolen   the share of the processor that the host of a virtual machine withheld meanwhile
     """
 
     seconds: float
     processor: dict[str, float]
     requests: dict[str, int]
+    actions: int
     stolen: float
 
     def __str__(self) -> str:
@@ -68,21 +68,25 @@ class Bench:
         async def create() -> float:
             return max(await (self.desk.ordered if order else self.desk.by_hand)(names, batch))
 
+        # Each phase ends with a pause, which matters: Temporal delays the teardown in a workflow's first second.
         try:
             ready = await self._phase(create())
-            await asyncio.sleep(PAUSE_SECONDS)
         finally:
             deleted = await self._phase(self.desk.clear(batch))
         return {"Ready": ready, "deleted": deleted}
 
     async def _phase(self, timed: Awaitable[float]) -> Took:
+        port = self.here.ports["temporal-metrics"]
+        before = await history.actions(port)
         mark, begun = self.log.mark(), time.time()
         psutil.cpu_times_percent()  # the next call reports the time since this one
         async with Usage(self.here, every=PATIENCE) as usage:  # no part restarts, so two samples suffice
             seconds = await timed
         stolen = getattr(psutil.cpu_times_percent(), "steal", 0) / 100
+        await asyncio.sleep(2)  # the server publishes its counters once a second
+        actions = await history.actions(port) - before
         sent = Counter(f"{each.verb} {each.resource}" for each in self._sent(mark, begun))
-        return Took(seconds, usage.told(), dict(sent), stolen)
+        return Took(seconds, usage.told(), dict(sent), actions, stolen)
 
     def _sent(self, mark: int, begun: float) -> list[audit.Request]:
         """The operator's requests, without leader election and without the ends of earlier watches."""

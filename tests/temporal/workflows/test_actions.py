@@ -7,13 +7,12 @@ import socket
 from collections.abc import AsyncIterator
 from dataclasses import replace
 
-import aiohttp
 import pytest
 import pytest_asyncio
-from prometheus_client.parser import text_string_to_metric_families
 from temporalio.testing import WorkflowEnvironment
 
 from activities.clients.errors import ClusterError, OpenBaoError
+from tests.bench import history
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.world import FakeWorld, waiting
@@ -36,14 +35,10 @@ async def metered() -> AsyncIterator[Metered]:
 
 
 async def actions(port: int) -> int:
-    """Leaves out the updates of a workflow's options, by which the test skips time."""
-    await asyncio.sleep(2)  # the server publishes its counters once a second
-    async with aiohttp.request("GET", f"http://127.0.0.1:{port}/metrics") as answer:
-        lines = [line for line in (await answer.text()).splitlines() if line.startswith("action{")]
-    samples = [each for family in text_string_to_metric_families("\n".join(lines)) for each in family.samples]
-    ours = [each for each in samples if each.labels["namespace"] == "default"]
-    assert ours
-    return int(sum(each.value for each in ours if "Options" not in each.labels["operation"]))
+    await asyncio.sleep(2)
+    counted = await history.actions(port)
+    assert counted
+    return counted
 
 
 def world_in(state: str) -> FakeWorld:
