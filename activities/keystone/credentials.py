@@ -17,7 +17,7 @@ from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRE
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
 from workflows.delivery.overlap import CREDENTIAL
-from workflows.keystone.answers import proof_kind
+from workflows.keystone.lookup import proof_kind
 from workflows.keystone.revocation import LOGIN
 from workflows.logins import clouds, credentials, restricting
 from workflows.logins.condition import Reporting

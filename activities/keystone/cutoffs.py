@@ -24,7 +24,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.lockout import Lockout
 from workflows.children.progress import Progress
-from workflows.keystone.answers import proof_kind
+from workflows.keystone.lookup import proof_kind
 
 
 @implements(cutoffs.DISABLE_USER)

@@ -8,7 +8,7 @@ from temporalio import activity
 
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.keystone.answers import proof_kind
+from workflows.keystone.lookup import proof_kind
 from workflows.keystone.resync import decide
 from workflows.keystone.resync.declared import KEYSTONE
 from workflows.keystone.resync.probes import Reply

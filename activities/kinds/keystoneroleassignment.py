@@ -19,7 +19,7 @@ from workflows.children.progress import Progress
 from workflows.children.removal import Removing
 from workflows.declaration.owners import namespace_label
 from workflows.declaration.references import name_at
-from workflows.keystone.answers import proof_kind
+from workflows.keystone.lookup import proof_kind
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.revocation import domain_of, revocations
 from workflows.keystoneroleassignment import claim, decide, kind, manifests, reasons

@@ -18,8 +18,9 @@ from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, done, impossible, pending
 from workflows.children.state import Phase
-from workflows.keystone import adoption, answers, korc
-from workflows.keystone.child import decide_child, decide_spec, unlatch
+from workflows.keystone import adoption, korc, lookup
+from workflows.keystone.child import decide_child, unlatch
+from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Seen, reference_to
 
@@ -117,7 +118,7 @@ def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Prog
     """Adds writes to `progress` that delete this module's probes. It adds none while the lockout waits for K-ORC."""
     if progress.linger:
         return progress
-    suffixes = (_HELPER + answers.PROBE, _HELPER + answers.ANSWER)
+    suffixes = (_HELPER + lookup.PROBE, _HELPER + lookup.PROOF_AFTER)
     deletions = [
         write(Act.DELETE, reference_to(live))
         for live in seen.children.values()
@@ -128,7 +129,7 @@ def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Prog
 
 def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
     """Imports the resource to record whether it was enabled, and then disables it."""
-    if len(child.status.id) > answers.LONGEST_ID:  # K-ORC cannot import it, so its last report has to do
+    if len(child.status.id) > lookup.LONGEST_ID:  # K-ORC cannot import it, so its last report has to do
         disabling = _disable(child, _state_to_record(child, reported=child), request, children, None)
         return pending(what, "It is about to be disabled.", [disabling])
 
@@ -156,14 +157,14 @@ def _enable(what: str, child: Child, children: Manifests, seen: Seen) -> Progres
 
 def _read(what: str, child: Child, children: Manifests, seen: Seen) -> Child | Progress:
     """Imports the child's resource. Returns the import once it has found the resource, and the progress until then."""
-    body = _import_of(child, children)
-    if _is_missing(body, children, seen):
-        return _prove_gone(what, child, body, children, seen)
-    answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
-    if not answer.ready or answer.child is None:
-        return pending(what, answer.message, answer.writes)
-
-    probe = answer.child
+    wanted = _lookup_of(child, children, seen)
+    match look_up(wanted, seen):
+        case Asking(message, writes):
+            return pending(what, message, writes)
+        case Gone(proof):
+            return _record_gone(what, child, wanted, proof)
+        case Found(probe):
+            pass
     if not korc.up_to_date(probe) and korc.age(probe, seen.now) < korc.RESPONSE_TIME:
         return pending(what, "K-ORC is reading it from Keystone.")  # it reports the id first
     if child.kind == KORC_PROJECT and _state_in(probe) is Before.UNKNOWN:
@@ -178,33 +179,15 @@ def _state_to_record(child: Child, reported: Child) -> Before:
     return _state_in(reported)
 
 
-def _is_missing(body: Body, children: Manifests, seen: Seen) -> bool:
-    """True if the import `body` has not found the resource.
+def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> Progress:
+    """Records on the child that its resource is gone, once a probe between two proofs has shown that.
 
-    It stays True while that import is deleted and created again to confirm the result.
+    The child's spec is not written, because K-ORC could then adopt another resource.
     """
-    probe = seen.of(body)
-    if probe is None:
-        return seen.of(_proof_of(body, children)) is not None  # a proof is created only after an empty result
-    is_current = decide_spec(body, children.marks, seen).ready
-    return is_current and korc.read_probe(probe) is korc.Probe.ABSENT
-
-
-def _prove_gone(what: str, child: Child, body: Body, children: Manifests, seen: Seen) -> Progress:
-    """Takes the next step to prove that the child's resource is gone from Keystone, and then records that on the child.
-
-    The import `body` has to find nothing twice, and each time a proof has to show that Keystone answers. The child's
-    spec is not written, because K-ORC could then adopt another resource.
-    """
-    message = "Keystone does not find it, or a gateway answers in its place"
-    proof = _proof_of(body, children)
-    state = answers.decide_absent([body], proof, message, seen, empty=True)
-    if not state.ready:
-        return pending(what, state.message, state.writes)
     if _MISSED not in child.metadata.annotations:
-        # An outage may have ended between the import and its proof, and the access would then stay for good.
-        again = [write(Act.DELETE, body), write(Act.DELETE, proof), annotate(reference_to(child), _MISSED, "true")]
-        return pending(what, message, again)
+        # No proof has preceded the first probe, because that nearly always finds the resource. So it is repeated.
+        again = [write(Act.DELETE, body) for body in (*wanted.probes, reference_to(proof))]
+        return pending(what, wanted.message, [*again, annotate(reference_to(child), _MISSED, "true")])
     record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
     return pending(what, "It is gone from Keystone.", [record])
 
@@ -241,7 +224,7 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *
 def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
     """Finds out whether the resource is really gone after K-ORC has stopped on a 404, which a gateway may have sent.
 
-    If an import finds the resource, K-ORC is made to try again. Otherwise `_prove_gone` takes over.
+    If an import finds the resource, K-ORC is made to try again. Otherwise `_read` records that it is gone.
     """
     probe = _read(what, child, children, seen)
     if isinstance(probe, Progress):
@@ -279,12 +262,13 @@ def _write(
     return patch(reference_to(child), change, log=log)
 
 
-def _import_of(child: Child, children: Manifests) -> Body:
-    name = child.metadata.name + _HELPER + answers.PROBE
-    helper = answers.helper(child.kind, name, child.metadata.namespace, children.marks)
-    return answers.importing(helper, children.plane.cred_ref, {"id": child.status.id})
-
-
-def _proof_of(imported: Body, children: Manifests) -> Body:
-    name = imported["metadata"]["name"].removesuffix(answers.PROBE) + answers.ANSWER
-    return answers.proof(name, imported["kind"], children.marks, children.plane, children.plane.cred_ref)
+def _lookup_of(child: Child, children: Manifests, seen: Seen) -> Lookup:
+    plane = children.plane
+    stem = child.metadata.name + _HELPER
+    probe = lookup.helper(child.kind, stem + lookup.PROBE, child.metadata.namespace, children.marks)
+    probe = lookup.importing(probe, plane.cred_ref, {"id": child.status.id})
+    proof = lookup.proof_for(stem + lookup.PROOF_AFTER, child.kind, children.marks, plane, plane.cred_ref)
+    message = "Keystone has not answered yet"
+    if seen.of(proof) is not None:  # it is made only after an empty probe
+        message = "Keystone does not find it, or a gateway answers in its place"
+    return Lookup(probes=[probe], proof=proof, marks=children.marks, message=message, expires=True)

@@ -18,7 +18,7 @@ from workflows.api.kinds import (
 from workflows.api.meta import Meta
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE, tenant_store
 from workflows.children.manifests import Manifests
-from workflows.keystone import answers
+from workflows.keystone import lookup
 from workflows.keystone.manifests import imported
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
@@ -123,6 +123,6 @@ def _secret(children: Manifests, name: str) -> dict[str, Any]:
 
 
 def _probe(children: Manifests, suffix: str, digest: str, import_: dict[str, Any]) -> dict[str, Any]:
-    body = children.child(KORC_ROLE, f"{suffix}{answers.PROBE}", {LOGIN: digest})
+    body = children.child(KORC_ROLE, f"{suffix}{lookup.PROBE}", {LOGIN: digest})
     cloud = {"secretName": probe_secret(children, digest)["metadata"]["name"], "cloudName": children.plane.cloud_name}
-    return answers.importing(body, cloud, import_)
+    return lookup.importing(body, cloud, import_)

@@ -24,7 +24,7 @@ from workflows.api.orders.keystoneservice import Endpoint
 from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, blocking, writes_of
-from workflows.keystone import adoption, answers, endpoints, korc
+from workflows.keystone import adoption, endpoints, korc, lookup
 from workflows.keystone.child import blocked, decide_child, detach_without_login
 from workflows.keystone.manifests import imported, managed
 from workflows.keystone.probing import Probed, Wording
@@ -168,7 +168,7 @@ def decide_endpoints(entry: Entry, service: ChildState, seen: Seen, check: Child
     states = _region_states(entry, seen)
     may_create = service.ready and all(state.ready for state in states)
     if may_create and any(_is_new(entry, declared, seen) for declared in entry.endpoints):
-        unused = endpoints.decide_unused(_searched_first(entry, seen), entry.children, seen)
+        unused = endpoints.decide_unused(_probed_first(entry, seen), entry.children, seen)
         obstacles = [state for state in (check, unused) if not state.ready]
         states += obstacles
         may_create = not obstacles
@@ -183,10 +183,10 @@ def decide_endpoints(entry: Entry, service: ChildState, seen: Seen, check: Child
 
 def kept_endpoints(entry: Entry, seen: Seen) -> set[str]:
     """Returns the names of the Endpoint children and imports that are still needed. The caller deletes the others."""
-    names = endpoints.searches_of(_searched_first(entry, seen), entry.children)
+    names = endpoints.probes_of(_probed_first(entry, seen), entry.children)
     for declared in entry.endpoints:
         current = entry.current(declared, seen)["metadata"]["name"]
-        names |= {current, current + answers.PROBE}
+        names |= {current, current + lookup.PROBE}
         plain = entry.own(entry.endpoint(declared), seen)
         if plain is not None and not _is_replaced(plain, _successor(entry, declared, seen)):
             names.add(plain.metadata.name)
@@ -256,7 +256,7 @@ def _is_new(entry: Entry, declared: Endpoint, seen: Seen) -> bool:
     return endpoints.could_adopt(entry.current(declared, seen), seen)
 
 
-def _searched_first(entry: Entry, seen: Seen) -> list[Body]:
+def _probed_first(entry: Entry, seen: Seen) -> list[Body]:
     """Returns the manifests of the endpoints that may be written only after a search has found no foreign match."""
     bodies: list[Body] = []
     for declared in entry.endpoints:

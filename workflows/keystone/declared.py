@@ -26,7 +26,7 @@ PROJECTS = Children(kinds.KORC_PROJECT, controller=KORC)
 DOMAINS = Children(kinds.KORC_DOMAIN, controller=KORC)
 SECRETS = Children(kinds.SECRET, controller=KORC_SECRETS)
 PROOFS = (ROLES, DOMAINS)
-"""The kinds of the imports that show that Keystone answers (`workflows.keystone.answers`)."""
+"""The kinds of the imports that show that Keystone answers (`workflows.keystone.lookup`)."""
 
 _DATABASE = (
     "infrastructure",

@@ -9,19 +9,19 @@ region stays there.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from shlex import quote
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, as_declared, foreign_or_deleting
-from workflows.keystone import adoption, answers, korc, updates
+from workflows.children.state import ChildState, Phase, foreign_or_deleting
+from workflows.keystone import adoption, korc, lookup, updates
 from workflows.keystone.child import decide_child, unlatch
+from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.manifests import with_enabled
-from workflows.keystone.probing import Probed, Wording, has_lost_resource, repeat_if_stale
-from workflows.reconcile.decision import Act, Write, write
-from workflows.reconcile.observed import Body, Seen
+from workflows.keystone.probing import Probed, Wording, repeat_if_stale
+from workflows.reconcile.decision import Act, Write
+from workflows.reconcile.observed import Body, Seen, reference_to
 from workflows.reconcile.ownership import includes
 
 
@@ -99,53 +99,38 @@ def could_adopt(wanted: Body, seen: Seen) -> bool:
 
 
 def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Seen) -> ChildState:
-    """Searches Keystone for foreign endpoints with these interfaces and URLs. The state is READY if there is none."""
-    message = "Checking whether the service has an endpoint with that interface and URL"
-    own_ids = {child.status.id for child in managed_endpoints(children, seen)}
-    unresolved: list[Body] = []
-    for endpoint in wanted:
-        search = _search(endpoint, children)
-        live = seen.of(search)
-        if live is None or live.deleting or _is_current_and_empty(live, search):
-            unresolved.append(search)
-        elif foreign := foreign_or_deleting(live, children.marks):
-            return foreign
-        elif not as_declared(live, search) or has_lost_resource(live):
-            # The search is for an earlier URL, or its match was deleted. K-ORC never repeats it, so it is made anew.
-            return ChildState(phase=Phase.PROBING, message=f"{message}.", writes=(write(Act.DELETE, search),))
-        elif korc.read_probe(live) is not korc.Probe.RESOLVED:
-            unresolved.append(search)
-        elif not live.status.id or live.status.id not in own_ids:  # K-ORC reports no id if several match
-            return _collision(endpoint, search, live, seen)
-    if not unresolved:
-        return ChildState(phase=Phase.READY)  # each search has found the order's own endpoint
-
-    all_empty = all(_has_found_nothing(seen.of(search)) for search in unresolved)
-    state = answers.decide_absent(unresolved, _proof(children), message, seen, empty=all_empty)
-    return state if state.ready else replace(state, phase=Phase.PROBING)
+    """Looks for foreign endpoints with these interfaces and URLs. The state is READY if there is none."""
+    if not wanted:
+        return ChildState(phase=Phase.READY)
+    own_ids = {child.status.id for child in managed_endpoints(children, seen) if child.status.id}
+    foreign = Lookup(
+        probes=[_import(endpoint, lookup.BY_FILTER, children) for endpoint in wanted],
+        proof=_proof(children),
+        marks=children.marks,
+        message="Checking whether the service has an endpoint with that interface and URL",
+        is_empty=lambda probe: korc.pending_external(probe) or probe.status.id in own_ids,
+    )
+    match look_up(foreign, seen):
+        case Asking() as asking:
+            return asking.state(Phase.PROBING)
+        case Found(probe):
+            return _collision(probe, seen)
+        case Gone():
+            return ChildState(phase=Phase.READY)
 
 
-def searches_of(wanted: Sequence[Body], children: Manifests) -> set[str]:
+def probes_of(wanted: Sequence[Body], children: Manifests) -> set[str]:
     """Returns the names of the imports that `decide_unused` needs for these endpoints."""
     if not wanted:
         return set()
-    imports = [_search(endpoint, children) for endpoint in wanted]
-    imports.append(_proof(children))
-    return {body["metadata"]["name"] for body in imports}
+    names = {endpoint["metadata"]["name"] + lookup.BY_FILTER for endpoint in wanted}
+    return names | {_proof(children)["metadata"]["name"]}
 
 
 def managed_endpoints(children: Manifests, seen: Seen) -> list[Child]:
-    """Returns the order's Endpoint children, without its probes and searches."""
+    """Returns the order's Endpoint children, without its probes."""
     endpoints = seen.of_kind(KORC_ENDPOINT)
     return [child for child in endpoints if children.marks.own(child.metadata) and "resource" in child.spec]
-
-
-def _is_current_and_empty(live: Child, search: Body) -> bool:
-    return korc.pending_external(live) and as_declared(live, search)
-
-
-def _has_found_nothing(search: Child | None) -> bool:
-    return search is not None and korc.pending_external(search)
 
 
 def _is_elsewhere(endpoint: Child, children: Manifests) -> bool:
@@ -176,17 +161,13 @@ def _import(endpoint: Body, suffix: str, children: Manifests) -> Body:
     resource = endpoint["spec"]["resource"]
     filter_ = {field: resource[field] for field in (*adoption.ENDPOINT_FIELDS, "regionRef") if field in resource}
     name = endpoint["metadata"]["name"] + suffix
-    body = answers.helper(KORC_ENDPOINT, name, children.plane.namespace, children.marks)
-    return answers.importing(body, children.plane.cred_ref, {"filter": filter_})
-
-
-def _search(endpoint: Body, children: Manifests) -> Body:
-    return _import(endpoint, answers.SEARCH, children)
+    body = lookup.helper(KORC_ENDPOINT, name, children.plane.namespace, children.marks)
+    return lookup.importing(body, children.plane.cred_ref, {"filter": filter_})
 
 
 def _proof(children: Manifests) -> Body:
-    name = children.name(f"endpoints{answers.ANSWER}")
-    return answers.proof(name, KORC_ENDPOINT, children.marks, children.plane, children.plane.cred_ref)
+    name = children.name(f"endpoints{lookup.PROOF_AFTER}")
+    return lookup.proof_for(name, KORC_ENDPOINT, children.marks, children.plane, children.plane.cred_ref)
 
 
 def _probed(wanted: Body, children: Manifests) -> Probed:
@@ -195,15 +176,15 @@ def _probed(wanted: Body, children: Manifests) -> Probed:
         where="the catalog",
         recreate="Take the endpoint out of the order, wait until that is Ready, and put it back.",
     )
-    probe = _import(wanted, answers.PROBE, children)
+    probe = _import(wanted, lookup.PROBE, children)
     return Probed(child=wanted, probe=probe, claim="", marks=children.marks, wording=wording)
 
 
-def _collision(endpoint: Body, search: Body, live_search: Child, seen: Seen) -> ChildState:
-    resource = endpoint["spec"]["resource"]
-    which = f" ({live_search.status.id})" if live_search.status.id else ""
+def _collision(probe: Child, seen: Seen) -> ChildState:
+    resource = korc.import_filter(probe)
+    which = f" ({probe.status.id})" if probe.status.id else ""
     message = (
         f"The service has a {resource['interface']} endpoint with the URL {resource['url']!r} that this order did not"
         f" create{which}. It is never taken over: declare another URL, or ask Keystone's administrator to delete it."
     )
-    return ChildState(phase=Phase.COLLISION, message=message, writes=repeat_if_stale(search, live_search, seen))
+    return ChildState(phase=Phase.COLLISION, message=message, writes=repeat_if_stale(reference_to(probe), probe, seen))

@@ -13,7 +13,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.plane_spec import AllowedProject
-from workflows.keystone import adoption, answers
+from workflows.keystone import adoption, lookup
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef
@@ -56,7 +56,7 @@ def importers(project: Child, seen: Seen) -> list[Child]:
         for other in seen.of_kind(KORC_PROJECT)
         if is_import(other)
         and project.status.id in (imported_id(other), other.status.id)
-        and not other.metadata.name.endswith(answers.PROBE)
+        and not other.metadata.name.endswith(lookup.PROBE)
         # An import that is being deleted counts too, because its order has promised that the project stays.
         and (IMPORTS in other.metadata.labels or not other.deleting)
     ]

@@ -2,7 +2,7 @@
 
 K-ORC deletes by name if it has no id. So a managed child without an id is probed first, and is detached if the resource
 of its name may be foreign. K-ORC takes any 404 for a finished deletion, so one proof that Keystone answers precedes the
-deletions that are due together (`answers`). `revocation` proves that a role or a credential is gone, and
+deletions that are due together (`lookup`). `revocation` proves that a role or a credential is gone, and
 `shared_service` keeps a service that others use. A project that another order imports is detached too. Without the
 plane no probe is possible, so a service and the children without an id are detached.
 """
@@ -21,10 +21,10 @@ from workflows.children.controller import Controller, Pending, Sweep
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import (
     adoption,
-    answers,
     inherited_role,
     korc,
     legacy,
+    lookup,
     projects,
     revocation,
     shared_service,
@@ -64,7 +64,7 @@ class _Korc(Controller):
             if sweep.seen.of(revoking.child()) is None:
                 gone = revocation.decide_gone(revoking, sweep.plane, sweep.seen)
                 # The other helpers follow the probe that records the revocation.
-                writes += [write(Act.DELETE, revoking.child(answers.PROBE))] if gone.ready else gone.writes
+                writes += [write(Act.DELETE, revoking.child(lookup.PROBE))] if gone.ready else gone.writes
                 left.append(f"{mention(revoking.child())} to be revoked: {gone.message or 'Keystone has confirmed it'}")
         needs |= _needed_for_deletions(sweep, sweep.plane, revocations)
         return Pending(writes=tuple(writes), left=tuple(left), needs=frozenset(needs))
@@ -131,7 +131,7 @@ def _needed_for_deletions(sweep: Sweep, plane: ControlPlane, revocations: Sequen
             needs.add(child.metadata.name)  # K-ORC deletes a credential with its user's login
         if child.kind == KORC_KEYSTONE_GROUP and not child.deleting:
             needs.add(revocation.domain_of(child))
-        if child.kind == KORC_SERVICE and shared_service.is_searched(child):
+        if child.kind == KORC_SERVICE and shared_service.is_probed(child):
             needs |= shared_service.probes_of(child)
     if proof := _proof(sweep, plane):
         needs.add(proof["metadata"]["name"])
@@ -213,7 +213,7 @@ def _await_keystone(child: Child, sweep: Sweep) -> ChildState:
     """
     marks = sweep.marks
     plane = sweep.plane
-    if child.kind == KORC_SERVICE and shared_service.is_searched(child):
+    if child.kind == KORC_SERVICE and shared_service.is_probed(child):
         return shared_service.decide_unshared(child, marks, plane, sweep.seen)
     if plane is None or not _deletes_resource(child):
         return _READY
@@ -223,7 +223,7 @@ def _await_keystone(child: Child, sweep: Sweep) -> ChildState:
     message = "it stays in Keystone until Keystone responds"
     if child.kind in revocation.PROBED:
         message = revocation.PROBED[child.kind].message
-    proved = answers.decide_answer(proof, message, marks, sweep.seen)
+    proved = lookup.prove(proof, message, marks, sweep.seen)
     if child.kind in revocation.PROBED and _user_stays(child.spec.get("resource") or {}, sweep):
         return revocation.decide_revocation(child, proved, marks, plane, sweep.seen)
     return proved
@@ -231,7 +231,7 @@ def _await_keystone(child: Child, sweep: Sweep) -> ChildState:
 
 def _deletes_resource(child: Child) -> bool:
     """True if the child is yet to be deleted, and K-ORC may then have to delete something in Keystone."""
-    if child.deleting or adoption.is_kept(child) or child.metadata.name.endswith(answers.PROBE):
+    if child.deleting or adoption.is_kept(child) or child.metadata.name.endswith(lookup.PROBE):
         return False
     # Even a child that K-ORC has not begun with can have a resource, if it has come out of a backup.
     return korc.has_begun(child) or child.kind in revocation.PROBED
@@ -244,8 +244,8 @@ def _proof(sweep: Sweep, plane: ControlPlane) -> Body | None:
     """
     for child in sweep.leaving:
         if child.kind.group == KORC_GROUP and _deletes_resource(child):
-            name = child.metadata.name + answers.BEFORE
-            return answers.proof(name, child.kind, sweep.marks, plane, plane.managed_cred_ref)
+            name = child.metadata.name + lookup.PROOF_BEFORE
+            return lookup.proof_for(name, child.kind, sweep.marks, plane, plane.managed_cred_ref)
     return None
 
 
@@ -328,10 +328,10 @@ def _probe_for(child: Child, marks: Marks, plane: ControlPlane) -> Probed:
     """Builds the probe from the live child, because the order may no longer declare it."""
     declared = {**(child.spec.get("resource") or {}), "name": adoption.name_of(child)}
     filter_ = {field: declared[field] for field in adoption.BY_NAME[child.kind] if field in declared}
-    probe = answers.helper(child.kind, child.metadata.name + answers.PROBE, child.metadata.namespace, marks)
+    probe = lookup.helper(child.kind, child.metadata.name + lookup.PROBE, child.metadata.namespace, marks)
     return Probed(
         child=reference_to(child),
-        probe=answers.importing(probe, plane.cred_ref, {"filter": filter_}),
+        probe=lookup.importing(probe, plane.cred_ref, {"filter": filter_}),
         claim="",
         marks=marks,
         wording=Wording(named=f"{child.kind.kind.lower()} {declared['name']!r}", where="Keystone"),

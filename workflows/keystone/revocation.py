@@ -3,11 +3,11 @@
 K-ORC takes a failed list, a failed read of an application credential and a gateway's 404 for a missing resource. It
 then releases the object, and the access stays. So the deletion of a role assignment or a credential has three stages:
 
-1. A probe records the child's resource. The child is deleted once Keystone has answered the login that will delete.
-2. Once the child is gone, a search for that resource must find nothing, and a proof must follow (`answers`).
-3. If the search finds the resource, a child that can only adopt it is created and deleted, and the search is repeated.
+1. A probe records the child's resource. The child is deleted once a proof has resolved with the login that deletes.
+2. Once the child is gone, the resource is looked up (`lookup`).
+3. If it is found, a child that can only adopt it is created and deleted, and the lookup is repeated.
 
-A project may outlive its K-ORC object, because it is retained or was only imported. So if the search for a role cannot
+A project may outlive its K-ORC object, because it is retained or was only imported. So if the probe for a role cannot
 use that object, the revocation imports the project by its id.
 
 K-ORC deletes a credential with the user's own login. The plane's admin takes its place if that login is refused, is
@@ -37,20 +37,25 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.children.removal import SWEPT_WITH
-from workflows.children.state import ChildState
+from workflows.children.state import ChildState, Phase
 from workflows.keystone import adoption, korc
-from workflows.keystone.answers import (
-    ANSWER,
+from workflows.keystone.child import decide_spec, switch_login
+from workflows.keystone.lookup import (
+    BY_FILTER,
     PROBE,
-    SEARCH,
-    decide_absent,
-    decide_answer,
+    PROOF_AFTER,
+    Asking,
+    Found,
+    Lookup,
+    asking,
     helper,
     importing,
-    proof,
-    waiting,
+    is_fresh,
+    is_given_up,
+    look_up,
+    proof_for,
+    prove,
 )
-from workflows.keystone.child import decide_spec, switch_login
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Key, Seen, reference, reference_to
 from workflows.reconcile.ownership import Marks
@@ -98,7 +103,7 @@ PROBED = {
 }
 """The kinds of children whose deletion is a revocation."""
 
-_SEARCHED_BY = ("roleRef", "userRef", "groupRef", "projectRef", "domainRef", "description")
+_FILTERED_BY = ("roleRef", "userRef", "groupRef", "projectRef", "domainRef", "description")
 
 
 def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
@@ -114,10 +119,15 @@ def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: Con
         return _prove_users_login(child, probe, proved, marks, plane, seen)
 
     recorded = decide_spec(importing(probe, plane.managed_cred_ref, {"id": id_}), marks, seen)
-    if recorded.ready:
-        return proved
-    message = f"{PROBED[child.kind].message}: {recorded.message}"
-    return ChildState(phase=recorded.phase, message=message, writes=(*recorded.writes, *proved.writes))
+    message = PROBED[child.kind].message
+    if not recorded.ready or recorded.child is None:
+        return ChildState(phase=recorded.phase, message=f"{message}: {recorded.message}", writes=recorded.writes)
+    # The probe imports an id with the login that deletes, so it usually makes the proof needless.
+    if is_fresh(recorded.child, seen.now):
+        return recorded
+    if not (recorded.child.status.id or recorded.child.status.conditions):
+        return asking(message, recorded.child).state()  # K-ORC has not tried it yet
+    return proved
 
 
 def _prove_users_login(
@@ -130,7 +140,7 @@ def _prove_users_login(
     # A user may read only their own project, so the probe, which imports that project, is also the proof.
     login = {**credential.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
     as_user = importing(probe, login, probe["spec"]["import"])
-    state = decide_answer(as_user, PROBED[credential.kind].message, marks, seen)
+    state = prove(as_user, PROBED[credential.kind].message, marks, seen)
     live_probe = state.child
 
     if live_probe is not None and not state.ready and _login_is_unusable(live_probe):
@@ -170,7 +180,7 @@ def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
     probe = helper(revocable.probe_kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
 
     declared = korc.declared_resource(child)
-    filter_ = {field: declared[field] for field in _SEARCHED_BY if field in declared}
+    filter_ = {field: declared[field] for field in _FILTERED_BY if field in declared}
     if child.kind == KORC_APPLICATION_CREDENTIAL:
         filter_["name"] = adoption.name_of(child)
     probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
@@ -264,12 +274,12 @@ class Revocation:
     @property
     def uses(self) -> set[str]:
         """Returns the names of the children that stay until the revocation is over."""
-        helpers = {self.name + suffix for suffix in (PROBE, SEARCH, ANSWER, _ADOPTER, _PROJECT)}
+        helpers = {self.name + suffix for suffix in (PROBE, BY_FILTER, PROOF_AFTER, _ADOPTER, _PROJECT)}
         return helpers | _imports(self.filter)
 
     @property
     def joined(self) -> list[Body]:
-        """Returns the role, user, group and project that the search refers to. They may be other orders' children."""
+        """Returns the role, user, group and project that the filter refers to. They may be other orders' children."""
         return joined_by(self.filter, self.probe.metadata.namespace)
 
     def child(self, suffix: str = "") -> dict[str, Any]:
@@ -299,48 +309,61 @@ def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
 def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
     """Confirms a revocation after the child's deletion (stages 2 and 3 above). READY means that the resource is gone.
 
-    If a search still finds the resource, a temporary child adopts it and is deleted, which deletes the resource.
+    If the resource is still found, a temporary child adopts it and is deleted, which deletes the resource.
     """
     login = plane.managed_cred_ref
     message = PROBED[revocation.kind].message
-    filter_ = revocation.filter
-    project = _project_import(revocation, login, seen)
-    if project is not None:
-        filter_["projectRef"] = project["metadata"]["name"]
-    search = importing(revocation.child(SEARCH), login, {"filter": filter_})
+    wanted = _lookup_of(revocation, plane, seen)
+    probe = wanted.probes[-1]
     adopter = revocation.child(_ADOPTER)
-    live_search = seen.of(search)
     live_adopter = seen.of(adopter)
+    if live_adopter is not None and not live_adopter.deleting and (switch := switch_login(live_adopter, login)):
+        return asking(message, live_adopter, *switch).state()  # the plane's login has changed
 
-    if live_adopter is not None and not live_adopter.deleting and live_adopter.spec.get("cloudCredentialsRef") != login:
-        return waiting(message, live_adopter, *switch_login(live_adopter, login))  # the plane's login has changed
+    match look_up(wanted, seen):
+        case Found(live) if not korc.available(live):
+            # Several resources match, or K-ORC has reported only the id so far.
+            repeat = (write(Act.DELETE, probe),) if is_given_up(live, seen.now) else ()
+            return asking(message, live, *repeat).state()
+        case Found() if live_adopter is None:
+            # K-ORC has released the child and left its resource. Only a managed child can delete it, so one adopts it.
+            adopting = _adopting(adopter, probe["spec"]["import"]["filter"], login)
+            return Asking(message, (write(Act.CREATE, adopting),)).state()
+        case Found():
+            return Asking(message, (write(Act.DELETE, probe),)).state()  # it is repeated once the adopter is gone
+        case _ if live_adopter is not None:
+            # K-ORC deletes the resource with the adopter only if it has reported on the adopter before.
+            is_due = live_adopter.status.conditions and not live_adopter.deleting
+            deletion = (write(Act.DELETE, adopter),) if is_due else ()
+            return asking(message, live_adopter, *deletion).state()
+        case Asking() as unfinished:
+            return unfinished.state()
+        case _:
+            return ChildState(phase=Phase.READY)
 
-    if live_search is not None and not live_search.deleting and korc.import_filter(live_search) != filter_:
-        return waiting(message, None, write(Act.DELETE, search))  # it refers to the project's former object
 
-    resource_is_left = live_search is not None and not live_search.deleting and korc.available(live_search)
-    if resource_is_left and live_adopter is None:
-        # K-ORC has released the child and left its resource. Only a managed child can delete that, so one adopts it.
-        return waiting(message, None, write(Act.CREATE, _adopting(adopter, filter_, login)))
-    if resource_is_left:
-        return waiting(message, None, write(Act.DELETE, search))  # it is repeated once the adopter is gone
-
-    if live_adopter is not None:
-        # K-ORC deletes the resource with the adopter only if it has reported on the adopter before.
-        if live_adopter.status.conditions and not live_adopter.deleting:
-            return waiting(message, live_adopter, write(Act.DELETE, adopter))
-        return waiting(message, live_adopter)
-
-    answer = proof(revocation.name + ANSWER, revocation.kind, revocation.marks, plane, login)
+def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Lookup:
+    """Returns the lookup for the revoked resource, which its last probe imports."""
+    login = plane.managed_cred_ref
+    filter_ = revocation.filter
+    probes = []
+    if project := _project_import(revocation, login, seen):
+        # It is repeated with the other probe, because a gateway's 404 reads like a deleted project.
+        probes.append(project)
+        filter_["projectRef"] = project["metadata"]["name"]
+    probes.append(importing(revocation.child(BY_FILTER), login, {"filter": filter_}))
     knows_project = project is not None or _ON_PROJECT in revocation.probe.metadata.annotations
-    is_empty = live_search is not None and _found_nothing(live_search, seen, knows_project=knows_project)
-    # The import is repeated with the search, because a gateway's 404 reads like a deleted project.
-    searches = [search] if project is None else [project, search]
-    return decide_absent(searches, answer, message, seen, empty=is_empty)
+    return Lookup(
+        probes=probes,
+        proof=proof_for(revocation.name + PROOF_AFTER, revocation.kind, revocation.marks, plane, login),
+        marks=revocation.marks,
+        message=PROBED[revocation.kind].message,
+        is_empty=lambda probe: probe.kind == KORC_PROJECT or _found_nothing(probe, seen, knows_project=knows_project),
+    )
 
 
 def _project_import(revocation: Revocation, login: Body, seen: Seen) -> dict[str, Any] | None:
-    """Returns the import of a role's project, if the search cannot use the project's own object. Otherwise None."""
+    """Returns the import of a role's project, if the probe cannot use the project's own object. Otherwise None."""
     marks = revocation.marks
     namespace = revocation.probe.metadata.namespace
     name = revocation.filter.get("projectRef", marks.prefix)
@@ -362,19 +385,19 @@ def _project_import(revocation: Revocation, login: Body, seen: Seen) -> dict[str
     return importing(body, login, {"id": id_}) if id_ else None
 
 
-def _found_nothing(search: Child, seen: Seen, *, knows_project: bool) -> bool:
-    """True if the search shows that the access has ended.
+def _found_nothing(probe: Child, seen: Seen, *, knows_project: bool) -> bool:
+    """True if the probe shows that the access has ended.
 
     Either it has found nothing, or it cannot run because the role, user, group or project that it names is gone.
 
     knows_project  the project can be imported by its id, so a missing object for it proves nothing
     """
-    if korc.pending_external(search):
+    if korc.pending_external(probe):
         return True
-    message = korc.latest_message(search)
+    message = korc.latest_message(probe)
     if message.endswith(" to be created") and not (knows_project and "Project/" in message):
-        return True  # K-ORC waits for an object that the search refers to, and which does not exist
-    joined = map(seen.of, joined_by(korc.import_filter(search), search.metadata.namespace))
+        return True  # K-ORC waits for an object that the probe refers to, and which does not exist
+    joined = map(seen.of, joined_by(korc.import_filter(probe), probe.metadata.namespace))
     return any(live is not None and cannot_resolve(live, seen) for live in joined)
 
 

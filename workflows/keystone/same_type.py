@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from workflows.api.child import Child
 from workflows.keystone import adoption, korc
-from workflows.keystone.answers import PROBE
+from workflows.keystone.lookup import PROBE
 from workflows.reconcile.observed import mention, reference_to
 
 _MOST = 3

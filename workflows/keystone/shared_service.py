@@ -1,8 +1,8 @@
 """Keeps a service in the catalog if others have added endpoints to it, as they do for another region.
 
-Keystone deletes a service with all its endpoints. So once the order's own endpoints are gone, an import searches for
+Keystone deletes a service with all its endpoints. So once the order's own endpoints are gone, a probe looks for
 any other. If it finds one, the Service is detached. With `adopt`, the order has accepted all endpoints as its own.
-Without the plane nothing can be searched, so the Service is detached too.
+Without the plane no probe is possible, so the Service is detached too.
 """
 
 from __future__ import annotations
@@ -13,8 +13,9 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, answers, korc
+from workflows.keystone import adoption, korc, lookup
 from workflows.keystone.child import detach_without_login
+from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.reconcile.decision import Act, patch, write
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.ownership import Marks
@@ -22,8 +23,8 @@ from workflows.reconcile.ownership import Marks
 _MESSAGE = "it may have endpoints that others have added, and stays until Keystone responds"
 
 
-def is_searched(service: Child) -> bool:
-    """True if a search for foreign endpoints must precede the deletion of this Service."""
+def is_probed(service: Child) -> bool:
+    """True if a probe for foreign endpoints must precede the deletion of this Service."""
     if service.deleting or adoption.is_kept(service):
         return False
     if service.metadata.annotations.get(adoption.ADOPTS) == "true":
@@ -33,7 +34,7 @@ def is_searched(service: Child) -> bool:
 
 
 def probes_of(service: Child) -> set[str]:
-    return {service.metadata.name + answers.SEARCH, service.metadata.name + answers.ANSWER}
+    return {service.metadata.name + lookup.BY_FILTER, service.metadata.name + lookup.PROOF_AFTER}
 
 
 def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, seen: Seen) -> ChildState:
@@ -45,21 +46,25 @@ def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, se
         return _without_plane(service)
     name = service.metadata.name
     login = plane.managed_cred_ref
-    search = answers.helper(KORC_ENDPOINT, name + answers.SEARCH, plane.namespace, marks)
-    search = answers.importing(search, login, {"filter": {"serviceRef": name}})
-    searched = seen.of(search)
+    probe = lookup.helper(KORC_ENDPOINT, name + lookup.BY_FILTER, plane.namespace, marks)
+    probe = lookup.importing(probe, login, {"filter": {"serviceRef": name}})
+    live = seen.of(probe)
     for child in seen.children.values():
         if (child.spec.get("resource") or {}).get("serviceRef") == name:
-            # A restore has brought the endpoint back if a search exists. That search could find it as a foreign one.
-            outdated = [write(Act.DELETE, search)] if searched is not None and not searched.deleting else []
-            return answers.waiting(f"Endpoint {child.metadata.name} is deleted first", None, *outdated)
+            # A restore has brought the endpoint back if a probe exists. That probe could find it as a foreign one.
+            outdated = (write(Act.DELETE, probe),) if live is not None and not live.deleting else ()
+            return Asking(f"Endpoint {child.metadata.name} is deleted first", outdated).state()
     if not korc.available(service) and korc.idle(service):
         return _detached(service, "K-ORC cannot search for its endpoints")
-    if searched is not None and not searched.deleting and korc.read_probe(searched) is korc.Probe.RESOLVED:
-        return _detached(service, "it has endpoints that the order did not make")
-    answer = answers.proof(name + answers.ANSWER, KORC_SERVICE, marks, plane, login)
-    empty = searched is not None and korc.pending_external(searched)
-    return answers.decide_absent([search], answer, _MESSAGE, seen, empty=empty)
+
+    proof = lookup.proof_for(name + lookup.PROOF_AFTER, KORC_SERVICE, marks, plane, login)
+    match look_up(Lookup(probes=[probe], proof=proof, marks=marks, message=_MESSAGE), seen):
+        case Asking() as asking:
+            return asking.state()
+        case Found():
+            return _detached(service, "it has endpoints that the order did not make")
+        case Gone():
+            return ChildState(phase=Phase.READY)
 
 
 def _without_plane(service: Child) -> ChildState:

@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from workflows.api.child import Child
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, answers, korc, probing
+from workflows.keystone import adoption, korc, lookup, probing
 from workflows.keystone.child import state_of, unlatch
 from workflows.keystone.manifests import with_enabled
 from workflows.keystone.probing import Probed
@@ -70,7 +70,7 @@ def check_import_is_recent(probed: Probed, seen: Seen) -> ChildState | None:
     """Repeats an import whose result is too old to permit a write."""
     probe = probed.live_probe(seen)
     imported_at = korc.reported_at(probe) or seen.now
-    if probing.is_stale(probe, seen) or seen.now - imported_at > answers.TRUST:
+    if probing.is_stale(probe, seen) or seen.now - imported_at > lookup.TRUST:
         return _read_again(probed)
     return None
 
@@ -137,7 +137,7 @@ def without_probe(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
 
 
 def _with_probe_by_id(probed: Probed, child: Child) -> Probed:
-    if len(child.status.id) > answers.LONGEST_ID:
+    if len(child.status.id) > lookup.LONGEST_ID:
         return probed  # K-ORC cannot import such an id, so the probe searches by name
     spec = {**probed.probe["spec"], "import": {"id": child.status.id}}
     return replace(probed, probe={**probed.probe, "spec": spec})

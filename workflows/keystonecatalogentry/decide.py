@@ -14,7 +14,7 @@ from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, plain_marks
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, answers, catalog, endpoints, korc, provisioning
+from workflows.keystone import adoption, catalog, endpoints, korc, lookup, provisioning
 from workflows.keystone.catalog import Entry, Suffixes
 from workflows.keystone.child import reasons_by_phase
 from workflows.keystone.declared import ENDPOINTS, PROOFS, REGIONS, SERVICES
@@ -109,7 +109,7 @@ def decide(order: EntryOrder, seen: Seen) -> Decision:
 def _could_make(children: Manifests, child: Child) -> bool:
     """True if a KeystoneCatalogEntry with some spec would create a child of this name."""
     suffix = child.metadata.name.removeprefix(children.marks.prefix)
-    if suffix in ("service", "region") or suffix.endswith(answers.PROBE):
+    if suffix in ("service", "region") or suffix.endswith(lookup.PROBE):
         return True
     is_of_own_service = korc.declared_resource(child).get("serviceRef") == children.name("service")
     return is_of_own_service and bool(re.fullmatch(f"endpoint-(public|internal|admin)({_PLAIN})?", suffix))
@@ -158,7 +158,7 @@ def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Seen
     deletions = []
     for child in seen.children.values():
         name = child.metadata.name
-        is_search = name.startswith(children.name(service_type.STEM)) and name.endswith(answers.PROBE)
+        is_search = name.startswith(children.name(service_type.STEM)) and name.endswith(lookup.PROBE)
         if is_search and children.marks.own(child.metadata) and not child.deleting:
             deletions.append(write(Act.DELETE, reference_to(child)))
     return deletions

@@ -14,7 +14,7 @@ from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.children.manifests import Manifests, plain_marks
 from workflows.declaration.kind import own_claim
 from workflows.keystone import projects
-from workflows.keystone.answers import importing
+from workflows.keystone.lookup import importing
 from workflows.keystone.manifests import imported, managed
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body, Seen

@@ -22,9 +22,9 @@ from workflows.children.manifests import Manifests
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
 from workflows.keystone import adoption, binding, korc, membership, projects
-from workflows.keystone.answers import PROBE
 from workflows.keystone.child import PROBING, blocked, decide_child
 from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS
+from workflows.keystone.lookup import PROBE
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.revocation import revocations
 from workflows.keystoneroleassignment import claim, existing, manifests, reasons
@@ -47,7 +47,7 @@ CHILDREN = (ASSIGNMENTS, GROUPS, PROJECTS, *PROOFS)
 _SUFFIXES = {KORC_ROLE: "role", KORC_DOMAIN: "domain", KORC_KEYSTONE_GROUP: "group", KORC_ROLE_ASSIGNMENT: "assignment"}
 
 _REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
-_SEARCH_REASONS = _REASONS | {Phase.WAITING: PROBING, Phase.COLLISION: reasons.COLLISION}
+_PROBE_REASONS = _REASONS | {Phase.WAITING: PROBING, Phase.COLLISION: reasons.COLLISION}
 _GROUP_REASONS = _REASONS | {Phase.WAITING: reasons.WAITING_FOR_GROUP, Phase.COLLISION: reasons.GROUP_MISMATCH}
 
 References = Mapping[str, Sequence[Body]]
@@ -232,11 +232,11 @@ def _claim_first(request: Request, role: ChildState, seen: Seen) -> Decision | N
     is_on_existing_project = project is not None and projects.is_import(project)
     if request.group is not None and is_on_existing_project and seen.of(lease) is None:
         if not seen.has_read(lease):
-            return claiming  # the step reads the Lease, because a grant that the search finds may be another order's
+            return claiming  # the step reads the Lease, because a grant that the probe finds may be another order's
         described = f"role {request.role!r} of {request.member}"
-        searched = existing.decide_search(request.assignment, described, children, seen)
-        if not searched.ready:
-            return replace(_blocked_by(searched, children, _SEARCH_REASONS), fields=dict.fromkeys(request.joined))
+        ungranted = existing.decide_ungranted(request.assignment, described, children, seen)
+        if not ungranted.ready:
+            return replace(_blocked_by(ungranted, children, _PROBE_REASONS), fields=dict.fromkeys(request.joined))
 
     taking = claim.taking(request.order, children, grant, seen)
     return replace(claiming, writes=taking) if taking else None

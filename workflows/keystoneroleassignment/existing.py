@@ -1,7 +1,7 @@
 """Applies the rules for a role on an existing project, which no order has made.
 
 Such a project needs the plane's consent, and its team's group often has the ordered role already. K-ORC would adopt
-that grant and revoke it with the order. So a group's grant is searched for before the order claims it.
+that grant and revoke it with the order. So a group's grant is looked up before the order claims it.
 """
 
 from __future__ import annotations
@@ -10,18 +10,18 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_ROLE_ASSIGNMENT
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, as_declared
-from workflows.keystone import answers, korc, probing, projects
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import korc, lookup, probing, projects
+from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.manifests import imported
 from workflows.keystoneroleassignment import reasons
 from workflows.reconcile.decision import Act, write
 from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import describe_foreign_child
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
-_SEARCH = f"assignment-existing{answers.SEARCH}"
-_ANSWER = f"assignment-existing{answers.ANSWER}"
+_PROBE = f"assignment-existing{lookup.BY_FILTER}"
+_PROOF = f"assignment-existing{lookup.PROOF_AFTER}"
 
 
 def check_consent(order: OrderRef, plane: ControlPlane, project: Child | None) -> Verdict | None:
@@ -43,34 +43,25 @@ def check_consent(order: OrderRef, plane: ControlPlane, project: Child | None) -
     return not_ready(reasons.ASSIGNMENT_READY, reasons.PROJECT_NOT_ALLOWED, message, REFRESH_SECONDS)
 
 
-def decide_search(assignment: Body, described: str, children: Manifests, seen: Seen) -> ChildState:
+def decide_ungranted(assignment: Body, described: str, children: Manifests, seen: Seen) -> ChildState:
     """Returns READY once Keystone is shown to lack the grant that `assignment` would make, and COLLISION if it has it.
 
     described  the grant, for messages: `role 'member' of group …`
     """
     plane = children.plane
-    search = imported(children, KORC_ROLE_ASSIGNMENT, _SEARCH, assignment["spec"]["resource"])
-    answer = answers.proof(children.name(_ANSWER), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
+    probe = imported(children, KORC_ROLE_ASSIGNMENT, _PROBE, assignment["spec"]["resource"])
+    proof = lookup.proof_for(children.name(_PROOF), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
     message = f"Checking whether the {described} exists in Keystone already"
-    live = seen.of(search)
-    live_answer = seen.of(answer)
-
-    for probe in (live, live_answer):
-        if probe is not None and not children.marks.own(probe.metadata):
-            foreign = describe_foreign_child(probe.kind, probe.metadata.namespace, probe.metadata.name)
-            return ChildState(phase=Phase.REFUSED, message=foreign)
-    if live is not None and not live.deleting:
-        if not as_declared(live, search):
-            return answers.waiting(message, None, write(Act.DELETE, search))
-        if korc.read_probe(live) is korc.Probe.RESOLVED:
-            repeat = probing.repeat_if_stale(search, live, seen)
+    match look_up(Lookup(probes=[probe], proof=proof, marks=children.marks, message=message), seen):
+        case Asking() as asking:
+            return asking.state()
+        case Found(live):
+            repeat = probing.repeat_if_stale(probe, live, seen)
             return ChildState(phase=Phase.COLLISION, message=_describe_collision(described), writes=repeat)
-
-    is_empty = live is not None and korc.pending_external(live)
-    state = answers.decide_absent([search], answer, message, seen, empty=is_empty)
-    if state.ready and live_answer is not None and korc.age(live_answer, seen.now) > 2 * answers.TRUST:
-        return answers.waiting(message, None, write(Act.DELETE, search))  # the order was interrupted after the proof
-    return state
+        case Gone(proved) if korc.age(proved, seen.now) > 2 * lookup.TRUST:
+            return Asking(message, (write(Act.DELETE, probe),)).state()  # the order was interrupted after the proof
+        case _:
+            return ChildState(phase=Phase.READY)
 
 
 def _describe_collision(described: str) -> str:

@@ -10,7 +10,6 @@ from workflows.api.orders.keystoneservice import Catalog, KeystoneServiceSpec
 from workflows.children.declared import Beside, Children
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES
-from workflows.keystone.answers import PROBE
 from workflows.keystone.catalog import kept_endpoints
 from workflows.keystone.declared import (
     ASSIGNMENTS,
@@ -24,6 +23,7 @@ from workflows.keystone.declared import (
     SERVICES,
     USERS,
 )
+from workflows.keystone.lookup import PROBE
 from workflows.keystone.revocation import LOGIN
 from workflows.keystoneservice import unserved
 from workflows.keystoneservice.delivery import backup_name, consumer_name, source_name

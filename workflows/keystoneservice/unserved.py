@@ -11,7 +11,7 @@ from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.delivery.overlap import CREDENTIAL, VALUE
-from workflows.keystone.answers import PROBE
+from workflows.keystone.lookup import PROBE
 from workflows.keystone.revocation import LOGIN
 from workflows.logins.passwords import STEM
 from workflows.reconcile.observed import Seen

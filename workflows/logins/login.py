@@ -20,7 +20,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import answers, korc
+from workflows.keystone import korc, lookup
 from workflows.keystone.child import unlatch
 from workflows.keystone.revocation import LOGIN
 from workflows.logins.clouds import CACERT, DOCUMENT
@@ -224,11 +224,11 @@ def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
 def _imported(login: Login, kind: Kind, id_: str, seen: Seen) -> ChildState:
     """Imports the user or the project by its id. Once the state is ready, its child shows whether that is enabled."""
     children = login.children
-    if len(id_) > answers.LONGEST_ID:  # K-ORC cannot import it, so it counts as enabled
+    if len(id_) > lookup.LONGEST_ID:  # K-ORC cannot import it, so it counts as enabled
         return ChildState(phase=Phase.READY)
-    body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{answers.PROBE}")
-    probe = answers.importing(body, children.plane.cred_ref, {"id": id_})
-    state = answers.decide_answer(probe, "", children.marks, seen)
+    body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{lookup.PROBE}")
+    probe = lookup.importing(body, children.plane.cred_ref, {"id": id_})
+    state = lookup.prove(probe, "", children.marks, seen)
     if state.ready and state.child is not None and not korc.up_to_date(state.child):
         return ChildState(phase=Phase.WAITING)  # an id alone does not show whether the resource is enabled
     return state

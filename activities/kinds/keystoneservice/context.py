@@ -14,8 +14,8 @@ from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_US
 from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.children.declared import Children
 from workflows.children.removal import Removing, decide_removal
-from workflows.keystone.answers import proof_kind
 from workflows.keystone.declared import ENDPOINTS, SECRETS
+from workflows.keystone.lookup import proof_kind
 from workflows.keystoneservice import gates, identity, sweep
 from workflows.keystoneservice.identity import FormerIdentity
 from workflows.keystoneservice.manifests import ServiceOrder

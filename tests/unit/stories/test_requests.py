@@ -33,7 +33,7 @@ class Requests(NamedTuple):
 EXPECTED = {
     "KeystoneProject": Requests(13, 5, 16),
     "KeystoneUser": Requests(29, 14, 23),
-    "KeystoneRoleAssignment": Requests(21, 12, 27),
+    "KeystoneRoleAssignment": Requests(21, 12, 25),
     "KeystoneApplicationCredential": Requests(38, 24, 40),
     "KeystoneService": Requests(59, 24, 41),
     "KeystoneCatalogEntry": Requests(38, 7, 19),
@@ -142,6 +142,31 @@ def test_a_life_cycle_sends_the_expected_number_of_requests(kind):
 
     phases = clock.run(play())
     assert Requests(*map(len, phases)) == EXPECTED[kind], "\n\n".join("\n".join(sent) for sent in phases)
+
+
+def test_a_team_that_is_applied_and_deleted_together_sends_the_expected_number_of_requests():
+    """Each order runs once to report its wait, and once when it can go on, which is how the watcher signals it."""
+
+    async def play():
+        story = Tenants(V2_6)
+        await story.begins()
+        project, user, role, credential = (story.part("two", part) for part in ("project", "user", "role", "credential"))
+        await story.is_placed("two")
+        async with recording(story) as until_ready:
+            for ref in (credential, role, project, user, role, credential):
+                await story.world.reconcile(ref)
+        for ref in (project, user, role, credential):
+            assert ready(await story.world.live(ref))
+            await story.world.delete(ref)
+        async with recording(story) as until_deleted:
+            for ref in (project, user, role, credential, role, user, project):
+                await story.world.torn_down(ref)
+        assert [await story.world.find(ref) for ref in (project, user, role, credential)] == [None] * 4
+        await story.close()
+        return until_ready, until_deleted
+
+    phases = clock.run(play())
+    assert tuple(map(len, phases)) == (117, 122), "\n\n".join("\n".join(sent) for sent in phases)
 
 
 def test_every_kind_with_a_teardown_has_an_expected_number_of_requests():

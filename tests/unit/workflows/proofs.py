@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from tests.support.things import NOW, condition, korc
 from workflows.children.removal import Removing
-from workflows.keystone.answers import BEFORE
+from workflows.keystone.lookup import PROOF_BEFORE
 from workflows.reconcile.observed import Key, Seen
 
 
@@ -28,6 +28,6 @@ def once_proved(decide: Callable[[Seen], Removing], seen: Seen) -> Removing:
             annotations=each.body["metadata"]["annotations"],
         )
         for each in first.writes
-        if each.name.endswith(BEFORE)
+        if each.name.endswith(PROOF_BEFORE)
     }
     return decide(replace(seen, children={**seen.children, **proofs})) if proofs else first

@@ -161,7 +161,7 @@ def test_a_deletion_takes_only_the_resource_that_the_order_made() -> None:
 def test_a_tagged_project_that_may_exist_is_deleted_once_keystone_answers(conditions) -> None:
     project = tagged(*conditions, age=timedelta(seconds=1))
     first = decide_removal((PROJECTS,), project_children.marks(ORDER), PLANE, seen(project))
-    assert acts(first) == [(Act.APPLY, f"{PROJECT}-before-probe")]
+    assert acts(first) == [(Act.CREATE, f"{PROJECT}-before-probe")]
     assert removed(project) == [(Act.DELETE, PROJECT)]
 
 

@@ -20,7 +20,7 @@ from workflows.api.child import Child
 from workflows.api.rotation import live_credential_id
 from workflows.children.manifests import Manifests
 from workflows.declaration.inspection import Inspection
-from workflows.keystone import adoption, answers, findings, korc
+from workflows.keystone import adoption, findings, korc, lookup
 from workflows.keystone.resync import messages, probes, record
 from workflows.keystone.resync.probes import Reply
 from workflows.reconcile import pace
@@ -186,7 +186,7 @@ class Inquiry:
     def _is_subject(self, child: Child) -> bool:
         """True if the child is the order's own and stands for a resource that is in use in Keystone."""
         meta = child.metadata
-        if child.kind not in KINDS or meta.name.endswith(answers.PROBE) or child.deleting:
+        if child.kind not in KINDS or meta.name.endswith(lookup.PROBE) or child.deleting:
             return False
         if not self.children.marks.sweeps(child.kind, meta):
             return False

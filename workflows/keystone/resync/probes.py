@@ -1,4 +1,4 @@
-"""Asks Keystone one question: an import for each of an order's resources, between two proofs (`answers`).
+"""Asks Keystone one question: an import for each of an order's resources, between two proofs (`lookup`).
 
 The first proof keeps an outage from costing more than one import. The second is made only if an import has found
 nothing. A resource is missing only if both have resolved, because a gateway's 404 and a failed list read like a missing
@@ -15,14 +15,14 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_DOMAIN, KORC_ROLE_ASSIGNMENT
 from workflows.children.manifests import Manifests
-from workflows.keystone import adoption, answers, korc
+from workflows.keystone import adoption, korc, lookup
 from workflows.keystone.resync import record
 from workflows.keystone.resync.record import RecordedFinding
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, reference_to
 from workflows.reconcile.ownership import describe_foreign_child
 
-_SUFFIX = f"-resync{answers.PROBE}"
+_SUFFIX = f"-resync{lookup.PROBE}"
 _QUESTION = "c5c3.io/question"
 """Annotation of a probe: identifies its question, and the state of the children that the question is about."""
 
@@ -96,12 +96,27 @@ def decide_reply(question_id: str, subjects: Sequence[Child], children: Manifest
     if unanswered := _until_reported(imports, children, seen):
         return unanswered
     probes = _existing(imports, seen)
-    if any(korc.read_probe(probe) is korc.Probe.ABSENT for probe in probes):
-        # An outage also makes an import find nothing, so a second proof has to show that Keystone still answers.
-        after = _proof("after", stamp, children)
-        if unanswered := _until_proved(after, children, seen) or _too_late(before, after, seen):
-            return unanswered
-    return _answer(subjects, probes, children.plane.region, seen)
+    empty = [body for body, probe in zip(imports, probes, strict=True) if korc.read_probe(probe) is korc.Probe.ABSENT]
+    if empty and (unproved := _until_gone(empty, before, _proof("after", stamp, children), children, seen)):
+        return unproved
+    return _findings(subjects, probes, children.plane.region, seen)
+
+
+def _until_gone(empty: Sequence[Body], before: Body, after: Body, children: Manifests, seen: Seen) -> Reply | None:
+    """Returns None once the resources of these empty probes are known to be gone.
+
+    Unlike other lookups, this one is not repeated after a failure, because the whole inspection is.
+    """
+    if unproved := _until_proved(after, children, seen):
+        return unproved
+    (first,) = _existing([before], seen)
+    match lookup.look_up(lookup.Lookup(probes=empty, proof=after, marks=children.marks, message=""), seen):
+        case lookup.Gone(second) if korc.age(first, seen.now) - korc.age(second, seen.now) <= _BETWEEN_PROOFS:
+            return None
+        case lookup.Asking(writes=writes) if writes and all(due.act is not Act.DELETE for due in writes):
+            return Reply(writes=writes, linger=True)  # the plane's login has changed
+        case _:
+            return Reply(failure="The imports took too long to prove that a resource is missing.")
 
 
 def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
@@ -114,18 +129,10 @@ def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
     if "filter" in proof["spec"]["import"]:
         # K-ORC hides the error of a search, which may be a refused login. It reports that of an import by id.
         meta = {**proof["metadata"], "name": children.name(f"cause{_SUFFIX}")}
-        cause = answers.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
+        cause = lookup.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
         if failed := _until_reported([cause], children, seen):
             return failed
     return Reply(failure="K-ORC does not find a resource that always exists, as behind a gateway without a route.")
-
-
-def _too_late(before: Body, after: Body, seen: Seen) -> Reply | None:
-    """Fails the question if its proofs are so far apart that a whole outage could lie between them."""
-    first_proof, second_proof = _existing((before, after), seen)
-    if korc.age(first_proof, seen.now) - korc.age(second_proof, seen.now) > _BETWEEN_PROOFS:
-        return Reply(failure="The imports took too long to prove that a resource is missing.")
-    return None
 
 
 def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> Reply | None:
@@ -157,7 +164,7 @@ def _existing(bodies: Sequence[Body], seen: Seen) -> list[Child]:
     return [live for body in bodies if (live := seen.of(body))]
 
 
-def _answer(subjects: Sequence[Child], probes: Sequence[Child], region: str, seen: Seen) -> Reply:
+def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, seen: Seen) -> Reply:
     """Compares each child with the result of its import, and returns the findings."""
     findings: dict[str, RecordedFinding | None] = {}
     failure = ""
@@ -181,17 +188,17 @@ def _answer(subjects: Sequence[Child], probes: Sequence[Child], region: str, see
 
 def _proof(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
     plane = children.plane
-    body = answers.proof(
-        children.name(name + _SUFFIX), answers.proof_kind(plane), children.marks, plane, plane.cred_ref
+    body = lookup.proof_for(
+        children.name(name + _SUFFIX), lookup.proof_kind(plane), children.marks, plane, plane.cred_ref
     )
     body["metadata"]["annotations"][_QUESTION] = stamp
     return body
 
 
 def _import(child: Child, stamp: str, children: Manifests) -> dict[str, Any]:
-    body = answers.helper(child.kind, child.metadata.name + _SUFFIX, child.metadata.namespace, children.marks)
+    body = lookup.helper(child.kind, child.metadata.name + _SUFFIX, child.metadata.namespace, children.marks)
     body["metadata"]["annotations"] = {_QUESTION: stamp}
-    return answers.importing(body, children.plane.cred_ref, _identity(child))
+    return lookup.importing(body, children.plane.cred_ref, _identity(child))
 
 
 def _identity(child: Child) -> Body:
@@ -204,7 +211,7 @@ def _identity(child: Child) -> Body:
         return {"filter": {"userRef": declared["userRef"], "name": adoption.name_of(child)}}
     if child.kind == KORC_DOMAIN and len(child.status.id) < len(korc.NO_ID):
         return dict(child.spec["import"])  # K-ORC imports only a UUID, and the first domain has the id `default`
-    if len(child.status.id) <= answers.LONGEST_ID:
+    if len(child.status.id) <= lookup.LONGEST_ID:
         return {"id": child.status.id}
     # K-ORC cannot import a longer id, so the resource is searched for by name.
     if "import" in child.spec:

@@ -1,0 +1,247 @@
+"""Finds out through K-ORC's imports whether Keystone has a resource.
+
+A **probe** is a temporary import of the resource, and a **proof** is a probe for a resource that always exists: the
+recorded role on a served plane, otherwise the plane's domain.
+
+K-ORC takes a failed list for an empty one, and any 404 for a missing resource, although a gateway without a route sends
+one too. So only an import that resolves shows that Keystone works. `look_up` has the one rule that follows from this: a
+resource is gone if its probe is empty, and a proof that is made afterwards resolves at once.
+
+An outage could still end between the two. So a proof also comes first wherever that would have lasting effects: before
+a deletion, and before a resync or a lockout records that a resource is gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_DOMAIN, KORC_ROLE, Kind
+from workflows.children.removal import SWEPT_WITH
+from workflows.children.state import ChildState, Phase, as_declared
+from workflows.keystone import korc
+from workflows.keystone.child import check_writable, switch_login
+from workflows.keystone.probing import has_lost_resource
+from workflows.reconcile.decision import Act, Write, write
+from workflows.reconcile.observed import Body, Seen, reference_to
+from workflows.reconcile.ownership import Marks
+
+TRUST = timedelta(seconds=30)
+"""How long an import's result permits a write."""
+_RETRY = timedelta(seconds=10)
+"""The age at which an import is repeated if K-ORC has given it up."""
+
+LONGEST_ID = 36
+"""The longest id that K-ORC can import. LDAP users have longer ids."""
+
+PROBE = "-probe"
+# These suffixes are stored in clusters. Every release has to find the objects of the release before and after it.
+BY_FILTER = "-search-probe"
+PROOF_AFTER = "-answer-probe"
+PROOF_BEFORE = "-before-probe"
+
+
+def _is_absent(probe: Child) -> bool:
+    return korc.read_probe(probe) is korc.Probe.ABSENT
+
+
+@dataclass(frozen=True, kw_only=True)
+class Lookup:
+    """What to look up.
+
+    probes    the manifests of the imports. The resource is found if any of them finds it
+    proof     follows empty probes. Without it the resource is never gone, and an empty probe is repeated
+    message   begins the message of `Asking`
+    is_empty  True for a probe that has finished, and has found nothing that matters to the caller
+    expires   the result permits a write, so a probe that is older than `TRUST` is repeated
+    """
+
+    probes: Sequence[Body]
+    proof: Body | None = None
+    marks: Marks
+    message: str
+    is_empty: Callable[[Child], bool] = _is_absent
+    expires: bool = False
+
+
+@dataclass(frozen=True)
+class Asking:
+    """There is no result yet. `probe` is the import that is waited for, and `refused` is True if that is foreign."""
+
+    message: str
+    writes: tuple[Write, ...] = ()
+    probe: Child | None = None
+    refused: bool = False
+
+    def state(self, phase: Phase = Phase.WAITING) -> ChildState:
+        phase = Phase.REFUSED if self.refused else phase
+        return ChildState(phase=phase, message=self.message, writes=self.writes, child=self.probe)
+
+
+@dataclass(frozen=True)
+class Gone:
+    """Keystone does not have the resource, as of the creation of `proof`."""
+
+    proof: Child
+
+
+@dataclass(frozen=True)
+class Found:
+    """Keystone has the resource. The probe's status may have only its id, and nothing if several resources match."""
+
+    probe: Child
+
+
+def helper(kind: Kind, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
+    """Returns the manifest, without a spec, of a temporary child such as a probe or a proof."""
+    return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
+
+
+def importing(body: Body, login: Body, what: Body) -> dict[str, Any]:
+    """Returns `body` with the spec of an import. `what` is `{"id": ...}` or `{"filter": ...}`.
+
+    `login` is the `cloudCredentialsRef` with which K-ORC looks the resource up.
+    """
+    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": what}}
+
+
+def proof_kind(plane: ControlPlane) -> Kind:
+    return KORC_ROLE if plane.keystone_id else KORC_DOMAIN
+
+
+def proof_for(name: str, serves: Kind, marks: Marks, plane: ControlPlane, login: Body) -> dict[str, Any]:
+    """Returns the manifest of a proof: an import of a resource that always exists, which K-ORC reads with `login`.
+
+    serves  the kind of the children that the proof is made for. A removal of that kind removes the proof too
+    """
+    body = helper(proof_kind(plane), name, plane.namespace, marks)
+    body["metadata"]["annotations"] = {SWEPT_WITH: serves.kind}
+    what = {"id": plane.keystone_id} if plane.keystone_id else {"filter": {"name": plane.admin_domain}}
+    return importing(body, login, what)
+
+
+def look_up(lookup: Lookup, seen: Seen) -> Asking | Gone | Found:
+    """Returns the lookup's result, or its next writes."""
+    message = lookup.message
+    if obstacle := _check_objects(lookup, seen):
+        return obstacle
+
+    probes = [live for live in map(seen.of, lookup.probes) if live is not None and not live.deleting]
+    for probe in probes:
+        if korc.read_probe(probe) is korc.Probe.RESOLVED and not lookup.is_empty(probe):
+            if lookup.expires and not is_fresh(probe, seen.now):
+                return Asking(message, (_delete(probe),))
+            return Found(probe)
+    if len(probes) < len(lookup.probes):
+        return _begin(lookup, seen)
+
+    pending = [probe for probe in probes if not lookup.is_empty(probe)]
+    if pending or lookup.proof is None:
+        # A probe on which K-ORC has stopped would never report, so it is deleted and then created again.
+        given_up = [probe for probe in probes if is_given_up(probe, seen.now)]
+        return asking(message, (pending or probes)[0], *map(_delete, given_up))
+
+    proof = seen.of(lookup.proof)
+    if proof is None:
+        return asking(message, None, write(Act.CREATE, lookup.proof))
+    if _resolved_at_once(proof) and not proof.deleting:
+        return Gone(proof)
+    if not (proof.status.id or proof.status.conditions):
+        return asking(message, proof)  # K-ORC has not tried the proof yet
+    # The proof has failed or was late, so the probes may have failed too.
+    return asking(message, proof, *map(_delete, probes))
+
+
+def prove(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildState:
+    """Looks up a resource that has to exist. The state is READY for `TRUST` after the probe has found it."""
+    result = look_up(Lookup(probes=[probe], marks=marks, message=message, expires=True), seen)
+    if isinstance(result, Asking):
+        return result.state()
+    return ChildState(phase=Phase.READY, child=seen.of(probe))
+
+
+def asking(message: str, probe: Child | None, *writes: Write) -> Asking:
+    """Returns a wait whose message quotes what K-ORC last reported on the probe."""
+    if probe is not None:
+        message = f"{message} ({korc.quoted(probe)})"
+    return Asking(message, writes, probe)
+
+
+def is_fresh(probe: Child, now: datetime) -> bool:
+    """True if the probe has found its resource within the last `TRUST`."""
+    return _resolved(probe) and now - (_resolved_at(probe) or now) <= TRUST
+
+
+def is_given_up(probe: Child, now: datetime) -> bool:
+    """True if K-ORC has stopped retrying the import, as after a 404, and the import is old enough to be repeated."""
+    return korc.terminal_error(probe) is not None and now - (probe.metadata.creation_timestamp or now) >= _RETRY
+
+
+def _check_objects(lookup: Lookup, seen: Seen) -> Asking | None:
+    """Handles the imports that are foreign, stuck or outdated. Returns None if there is none."""
+    for body in filter(None, (*lookup.probes, lookup.proof)):
+        live = seen.of(body)
+        if live is None:
+            continue
+        if state := check_writable(live, body, lookup.marks, seen):
+            is_foreign = state.phase is Phase.REFUSED
+            if is_foreign or state.writes:
+                return Asking(f"{lookup.message}: {state.message}", state.writes, refused=is_foreign)
+        elif switch := switch_login(live, body["spec"]["cloudCredentialsRef"]):
+            # The login has changed. With the old one, K-ORC could neither resolve nor release the import.
+            return Asking(lookup.message, switch)
+        elif body is not lookup.proof and (has_lost_resource(live) or not as_declared(live, body)):
+            # K-ORC never repeats an import that has resolved, even if its filter changes.
+            return Asking(lookup.message, (_delete(live),))
+    return None
+
+
+def _begin(lookup: Lookup, seen: Seen) -> Asking:
+    """Creates the missing probes. A proof from an earlier round is deleted first, because it has to be newer."""
+    former = seen.of(lookup.proof) if lookup.proof else None
+    if lookup.proof is None or former is None:
+        missing = [write(Act.CREATE, probe) for probe in lookup.probes if seen.of(probe) is None]
+        return asking(lookup.message, seen.of(lookup.probes[0]), *missing)
+    outdated = former.spec.get("import") != lookup.proof["spec"]["import"]
+    is_over = _resolved(former) or is_given_up(former, seen.now) or outdated
+    # A proof that is still running is left to finish, so that an outage does not repeat the probes in a loop.
+    if is_over and not former.deleting:
+        return asking(lookup.message, former, _delete(former))
+    return asking(lookup.message, former)
+
+
+def _delete(probe: Child) -> Write:
+    return write(Act.DELETE, reference_to(probe))
+
+
+def _resolved(probe: Child) -> bool:
+    """True if the import has found its resource.
+
+    The id is enough, because K-ORC reports nothing else if the resource's description is longer than its CRD allows.
+    """
+    return bool(probe.status.id) and korc.terminal_error(probe) is None
+
+
+def _resolved_at(probe: Child) -> datetime | None:
+    """Returns when the import found its resource. If K-ORC has reported only the id, returns when it was created."""
+    return korc.reported_at(probe) if korc.up_to_date(probe) else probe.metadata.creation_timestamp
+
+
+def _resolved_at_once(probe: Child) -> bool:
+    """True if the proof has found its resource within `TRUST` of its creation.
+
+    A later success does not count, because Keystone may have been down during the probe before it.
+    """
+    if not _resolved(probe):
+        return False
+    if not korc.up_to_date(probe):
+        return not probe.status.conditions  # they would be those of a failed attempt
+    created_at = probe.metadata.creation_timestamp
+    resolved_at = _resolved_at(probe)
+    if created_at is None or resolved_at is None:
+        return True
+    return resolved_at - created_at <= TRUST
