@@ -66,7 +66,7 @@ async def read_importers(ctx: StepContext, projection: Projection) -> None:
 async def read_joined(ctx: StepContext, projection: Projection) -> None:
     """Reads the role, user, group and project of each role assignment that is being revoked.
 
-    A K-ORC search for the assignment refers to these objects, and works only while they exist.
+    A probe for the assignment refers to these objects, and works only while they exist.
     """
     for revoking in revocations(ctx.marks, projection.seen):
         await projection.get_missing(*revoking.joined)

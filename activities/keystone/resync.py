@@ -12,7 +12,7 @@ from workflows.keystone.lookup import proof_kind
 from workflows.keystone.resync import decide
 from workflows.keystone.resync.declared import KEYSTONE
 from workflows.keystone.resync.probes import Reply
-from workflows.reconcile.question import Inspected, Inspecting
+from workflows.reconcile.inspecting import Inspected, Inspecting
 
 
 @implements(KEYSTONE)
@@ -24,12 +24,12 @@ async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {*kinds, proof_kind(ctx.plane)})
         # The id is the same in each attempt, so a repeated activity goes on with its probes.
-        question = inquiry.begun(activity.info().scheduled_time.isoformat(), projection.seen)
+        state = inquiry.begun(activity.info().scheduled_time.isoformat(), projection.seen)
         reply = Reply()
-        if question.id:
-            reply = await projection.drive(partial(inquiry.reply, question))
+        if state.id:
+            reply = await projection.drive(partial(inquiry.reply, state))
         if not reply.linger:
             await projection.drive(partial(inquiry.closing, reply))
-            if question.id:
-                question = decide.closed(question, reply, projection.seen.now)
-        return Inspected(verdicts=inquiry.verdicts(question, projection.seen), question=question)
+            if state.id:
+                state = decide.closed(state, reply, projection.seen.now)
+        return Inspected(verdicts=inquiry.verdicts(state, projection.seen), state=state)

@@ -63,7 +63,7 @@ async def probe_plane(ctx: StepContext) -> Decision:
             *manifests.korcs_logins(children),
             manifests.probe_secret(children, values.digest),
             manifests.probe(children),
-            manifests.search(children),
+            manifests.probe_by_name(children),
             manifests.record(children),
             manifests.refusal_record(children),
             manifests.domain(children),
@@ -185,7 +185,7 @@ async def _without_login(ctx: StepContext, fault: Verdict) -> Decision:
     """Reports a missing or invalid admin login, and deletes the probes that K-ORC may still be retrying."""
     children = ctx.children
     async with await ctx.projection() as projection:
-        await projection.get(manifests.probe(children), manifests.search(children))
+        await projection.get(manifests.probe(children), manifests.probe_by_name(children))
         return await projection.drive(lambda seen: Decision(verdict=fault, writes=probe.remove_probes(children, seen)))
 
 

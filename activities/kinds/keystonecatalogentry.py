@@ -35,7 +35,7 @@ async def provision_catalog_entry(ctx: StepContext) -> Decision:
         name=spec.service_name or ref.name,
         endpoints=spec.endpoints,
         suffixes=SUFFIXES,
-        searches_new=True,
+        probes_new=True,
     )
     order = EntryOrder(ref, entry, exclusive)
     async with await ctx.projection() as projection:

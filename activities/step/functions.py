@@ -22,7 +22,7 @@ from workflows.children.removal import Removing
 from workflows.declaration.inspection import Inspector
 from workflows.declaration.steps import Cutoff, Rotation, Stage, Step
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.question import Inspected, Inspecting
+from workflows.reconcile.inspecting import Inspected, Inspecting
 
 StepFunction = Callable[[StepContext], Awaitable[Decision]]
 InspectorFunction = Callable[[StepContext, Inspecting], Awaitable[Inspected]]

@@ -29,8 +29,8 @@ from workflows.declaration.inspection import Inspector
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.declaration.sequence import run_steps
 from workflows.declaration.steps import Cutoff, Rotation, Stage, Step
+from workflows.reconcile.inspecting import Inspected, Inspecting
 from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
-from workflows.reconcile.question import Inspected, Inspecting
 from workflows.reconcile.verdict import Outcome
 
 

@@ -50,9 +50,9 @@ from workflows.declaration.sequence import run_steps
 from workflows.declaration.steps import Step
 from workflows.keystoneproject import reasons
 from workflows.reconcile import conditions
+from workflows.reconcile.inspecting import Inspecting, InspectionState
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import Admitted, Remains, State, StatusPatch, StepInput
-from workflows.reconcile.question import Inspecting, Question
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY, with_planes
 
@@ -123,7 +123,7 @@ class World:
         self.korc = FakeKorc(self.admin, self.plane_ns)
         self.keystone = self.korc.keystone
         self.verdicts: dict[OrderRef, tuple[Verdict, ...]] = {}
-        self.questions: dict[OrderRef, Question] = {}
+        self.inspections: dict[OrderRef, InspectionState] = {}
         self.use(Runner(self.clusters))
 
     def use(self, steps: Runner) -> None:
@@ -344,13 +344,13 @@ class World:
 
     async def _inspected(self, inputs: StepInput, outcome: Outcome) -> Outcome:
         inspection = SERVED[inputs.ref.kind].inspection
-        question = self.questions.get(inputs.ref, Question())
-        question = question.model_copy(update={"wanted": question.wanted or inputs.resync})
-        if inspection is None or not question.needs_inspection(outcome):
+        state = self.inspections.get(inputs.ref, InspectionState())
+        state = state.model_copy(update={"wanted": state.wanted or inputs.resync})
+        if inspection is None or not state.needs_inspection(outcome):
             return outcome
-        request = Inspecting(inputs=inputs.with_status(outcome.fields), verdicts=outcome.verdicts, question=question)
+        request = Inspecting(inputs=inputs.with_status(outcome.fields), verdicts=outcome.verdicts, state=state)
         inspected = await retried(self.steps.activities[inspection.inspector.activity], request)
-        self.questions[inputs.ref] = inspected.question
+        self.inspections[inputs.ref] = inspected.state
         return outcome.model_copy(update={"verdicts": inspected.verdicts})
 
     async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome, note: str = "") -> bool | None:

@@ -55,7 +55,9 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
     # The children's resources are in the former Keystone, so a move needs a person's approval.
     if is_another and probing.has_children and not is_accepted:
         message = _describe_another_keystone(probing, keystone_id, seen)
-        return probe.until_next_probe(probing, manifests.search(children), seen, reasons.KEYSTONE_MISMATCH, message)
+        return probe.until_next_probe(
+            probing, manifests.probe_by_name(children), seen, reasons.KEYSTONE_MISMATCH, message
+        )
 
     if is_another or not probing.is_recorded(seen):
         writes = _forget_domain(probing, seen) if is_another else ()

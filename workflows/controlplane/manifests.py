@@ -83,12 +83,12 @@ def domain(children: Manifests) -> dict[str, Any]:
 def probe(children: Manifests, digest: str = "", keystone_id: str = "") -> dict[str, Any]:
     """Returns the import that probes the admin login, by looking up the role `admin` under the id `keystone_id`.
 
-    It comes before `search`, because K-ORC reports why an import by id fails. Without an id it asks for `NO_ROLE`.
+    It precedes `probe_by_name`, because K-ORC reports why an import by id fails. Without an id it asks for `NO_ROLE`.
     """
     return _probe(children, "admin-login", digest, {"id": keystone_id or NO_ROLE})
 
 
-def search(children: Manifests, digest: str = "") -> dict[str, Any]:
+def probe_by_name(children: Manifests, digest: str = "") -> dict[str, Any]:
     """Returns the import of the role `admin` by name, for a Keystone that does not have the recorded id."""
     return _probe(children, "admin-role", digest, {"filter": {"name": "admin"}})
 

@@ -2,7 +2,7 @@
 
 K-ORC never reads a resolved import again, so every reconciliation makes a new one, and deletes it afterwards. It asks
 for the role `admin` by the recorded id, and has to resolve. "Not found" can come from another Keystone or from a
-gateway, so a search for the role follows it. Only a search that finds the role is an answer.
+gateway, so a probe by the role's name follows it. Only a probe that finds the role is a result.
 
 K-ORC would repeat a refused password until Keystone locks the admin out. So a 401 to the login is recorded on a Lease,
 and its probe is deleted. The next probe follows a change of the login, or a `resync`. An application credential cannot
@@ -55,15 +55,15 @@ def decide_pending(probing: Probing, seen: Seen) -> Decision:
     if waiting := _wait_for_import(probing, by_id, seen):
         return waiting
 
-    search = manifests.search(children, probing.digest)
-    if waiting := _wait_for_import(probing, search, seen):
+    by_name = manifests.probe_by_name(children, probing.digest)
+    if waiting := _wait_for_import(probing, by_name, seen):
         return waiting
 
     message = (
         f"{probing.plane.auth_url} answers that the role admin does not exist, as a gateway without a route to Keystone"
         " does."
     )
-    return _failing(probing, search, seen, korc.ENDPOINT_UNREACHABLE, message)
+    return _failing(probing, by_name, seen, korc.ENDPOINT_UNREACHABLE, message)
 
 
 def until_next_probe(probing: Probing, probe: Body, seen: Seen, reason: str, message: str) -> Decision:
@@ -93,7 +93,7 @@ def remove_probes(children: Manifests, seen: Seen) -> tuple[Write, ...]:
 
 
 def _own_probes(children: Manifests, seen: Seen) -> list[Child]:
-    probes = (seen.of(body) for body in (manifests.probe(children), manifests.search(children)))
+    probes = (seen.of(body) for body in (manifests.probe(children), manifests.probe_by_name(children)))
     return [probe for probe in probes if probe is not None and children.marks.own(probe.metadata)]
 
 

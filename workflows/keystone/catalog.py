@@ -4,7 +4,7 @@ Clients look an endpoint up by region. Where K-ORC serves Region, an endpoint ha
 an import of the plane's region. Elsewhere it has a **plain** child. The two have different names, because `regionRef`
 is immutable. Once K-ORC serves Region, each plain child that is Ready moves:
 
-1. A search shows that the regional child cannot adopt a foreign endpoint, and an import by id that no administrator has
+1. A probe shows that the regional child cannot adopt a foreign endpoint, and an import by id that no administrator has
    changed the plain child's endpoint.
 2. The regional child is created. It adopts that endpoint if it is in the region already, and otherwise makes a new one.
 3. The plain child is deleted. It is detached first if its endpoint may be the regional child's.
@@ -51,7 +51,7 @@ class Entry:
     """Builds the children of one service in the catalog.
 
     adopt         the order takes over an existing service and its endpoints
-    searches_new  True to search Keystone for a foreign endpoint before each new one. With False, it is searched
+    probes_new    True to probe Keystone for a foreign endpoint before each new one. With False, it is probed
                   only before a plain child is replaced by a regional one
     """
 
@@ -61,7 +61,7 @@ class Entry:
     endpoints: Sequence[Endpoint]
     suffixes: Suffixes
     adopt: bool = False
-    searches_new: bool = False
+    probes_new: bool = False
 
     @property
     def service(self) -> dict[str, Any]:
@@ -257,14 +257,14 @@ def _is_new(entry: Entry, declared: Endpoint, seen: Seen) -> bool:
 
 
 def _probed_first(entry: Entry, seen: Seen) -> list[Body]:
-    """Returns the manifests of the endpoints that may be written only after a search has found no foreign match."""
+    """Returns the manifests of the endpoints that may be written only after a probe has found no foreign match."""
     bodies: list[Body] = []
     for declared in entry.endpoints:
         current = entry.current(declared, seen)
         if not entry.adopt and _plain_child_to_move(entry, declared, seen):
             # An administrator may have created the regional endpoint by hand.
             bodies.append(entry.regional_endpoint(declared))
-        elif entry.searches_new and endpoints.could_adopt(current, seen):
+        elif entry.probes_new and endpoints.could_adopt(current, seen):
             bodies.append(current)
     return bodies
 

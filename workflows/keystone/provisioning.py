@@ -380,7 +380,7 @@ def _check_search_by_name(probed: Probed, child: Child, wanted: Body, seen: Seen
     if not korc.idle(child):
         return None  # K-ORC is already searching for that name, so waking it adds no risk
     if obstacle := probing.check_name(probed, child, seen):
-        return obstacle  # the probe has no answer yet, or a foreign resource has the name
+        return obstacle  # the probe has no result yet, or a foreign resource has the name
 
     probe = probed.live_probe(seen)
     if not probe.status.id:

@@ -208,7 +208,7 @@ def _check_child_without_id(child: Child, sweep: Sweep) -> ChildState | None:
 def _await_keystone(child: Child, sweep: Sweep) -> ChildState:
     """Returns READY once Keystone is shown to answer, so that K-ORC will not take an outage for a finished deletion.
 
-    A Service also waits for the search for foreign endpoints. A role assignment or a credential also waits for the
+    A Service also waits for the probe for foreign endpoints. A role assignment or a credential also waits for the
     probe that records its revocation.
     """
     marks = sweep.marks
@@ -277,7 +277,7 @@ def _with_working_login(child: Child, sweep: Sweep, plane: ControlPlane) -> tupl
     """Returns the patch, if one is needed, that gives a child in deletion a login with which K-ORC can finish."""
     is_import = child.spec.get("managementPolicy") == "unmanaged"
     if is_import and child.spec.get("cloudCredentialsRef") == plane.managed_cred_ref:
-        return ()  # proofs and searches are made with the login that deletes
+        return ()  # proofs and probes are made with the login that deletes
     if is_import:
         return switch_login(child, plane.cred_ref)
     if child.kind != KORC_APPLICATION_CREDENTIAL:

@@ -43,7 +43,7 @@ def plain_wake_up(child: Child, seen: Seen, *, removing: bool) -> tuple[Write, .
     `guarded_wake_up` handles the other children. `removing` is True for a deleted order.
     """
     if removing and child.status.id:
-        # No decision guards a child during a removal, but the search for foreign endpoints needs its service Available.
+        # No decision guards a child during a removal, but the probe for foreign endpoints needs its service Available.
         return _wake_up_if_due(child, seen)
     if _needs_guard(child):
         return ()

@@ -150,7 +150,7 @@ def _type_before_first_endpoint(order: EntryOrder, seen: Seen) -> ChildState:
 
 
 def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Seen) -> list[Write]:
-    """Deletes the imports that searched for the service type, once the Service exists and no check is open."""
+    """Deletes the probes for the service type, once the Service exists and no check is open."""
     children = order.entry.children
     unsettled = any(state.phase in (Phase.REFUSED, Phase.COLLISION, Phase.PROBING) for state in states)
     if unsettled or seen.of(order.entry.service) is None:
@@ -158,8 +158,8 @@ def _finished_probes(order: EntryOrder, states: Sequence[ChildState], seen: Seen
     deletions = []
     for child in seen.children.values():
         name = child.metadata.name
-        is_search = name.startswith(children.name(service_type.STEM)) and name.endswith(lookup.PROBE)
-        if is_search and children.marks.own(child.metadata) and not child.deleting:
+        is_probe = name.startswith(children.name(service_type.STEM)) and name.endswith(lookup.PROBE)
+        if is_probe and children.marks.own(child.metadata) and not child.deleting:
             deletions.append(write(Act.DELETE, reference_to(child)))
     return deletions
 

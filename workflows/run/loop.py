@@ -52,8 +52,8 @@ class Run:
         self.usable = False
         self.orphaned = before.orphaned
         self.result = Result(tearing_down=self.tearing_down, verdicts=before.verdicts)
-        self.requests = Requests(resynced=before.resynced, question=before.question)
-        self.requests.answer_pending = before.question.is_pending and not self.tearing_down
+        self.requests = Requests(resynced=before.resynced, inspection=before.inspection)
+        self.requests.inspecting = before.inspection.is_pending and not self.tearing_down
         is_first_run = run_state is None or workflow.info().attempt > 1
         self.late_writes = waiting.LateWrites(before.late_until, is_first_run)
         self._backoff = before.backoff()
@@ -77,7 +77,7 @@ class Run:
     async def resync_now(self) -> Described:
         self.requests.resync_arrived = True
         await self.next_reconcile()
-        await self.requests.until_answered()
+        await self.requests.until_inspected()
         return self.describe()
 
     @workflow.query(description="The result of the last reconciliation, and the current wait.")
@@ -90,7 +90,7 @@ class Run:
             note=self.result.note,
             left=self.result.left,
             next_look_seconds=self._wait.every,
-            pending=self.requests.answer_pending,
+            pending=self.requests.inspecting,
         )
 
     async def next_reconcile(self) -> None:
@@ -322,7 +322,7 @@ class Run:
             late_until=self.late_writes.until,
             orphaned=self.orphaned,
             resynced=self.requests.resynced,
-            question=self.requests.question,
+            inspection=self.requests.inspection,
         )
         workflow.continue_as_new(args=[run_state], workflow=workflow_type)
 

@@ -16,7 +16,7 @@ with workflow.unsafe.imports_passed_through():
     from workflows.declaration.sequence import run_steps
     from workflows.declaration.steps import Step
     from workflows.reconcile import payloads
-    from workflows.reconcile.question import Inspected, Inspecting
+    from workflows.reconcile.inspecting import Inspected, Inspecting
     from workflows.reconcile.verdict import Outcome, Verdict, not_ready
     from workflows.run import patches
     from workflows.run.display import DELETING
@@ -38,7 +38,7 @@ class Serving(Run):
             outcome = await self.outcome(admitted)
             outcome = await self._inspect(admitted, outcome)
         except StepFailed:
-            self.requests.answer_pending = False  # the failure is the answer to a resync
+            self.requests.inspecting = False  # the failure is the result of a resync
             raise
         await self.report(outcome, note=self.order.paused)
         if self.result.ready:
@@ -62,27 +62,27 @@ class Serving(Run):
     async def _inspect(self, admitted: payloads.Admitted, outcome: Outcome) -> Outcome:
         """Runs the kind's inspection if one is needed, and returns the outcome with the inspection's verdicts."""
         inspection = self.kind.inspection
-        question = self.requests.question
+        state = self.requests.inspection
         if inspection is None or admitted.refused:
             # If Keystone has refused the admin's login, the gate opens only once the login works again. So the
             # refusal is forgotten, and the next inspection may log in.
-            self.requests.set_question(question.dropped().model_copy(update={"refused": False}))
+            self.requests.set_inspection(state.dropped().model_copy(update={"refused": False}))
             return outcome
         if self.usable and any(verdict.trouble for verdict in outcome.verdicts):
             # A failed step is retried within the grace period, which must not be spent on the inspection.
-            self.requests.answer_pending = False  # the question stays for the next attempt
+            self.requests.inspecting = False  # the inspection stays pending for the next attempt
             return outcome
-        if not question.needs_inspection(outcome) or not self.patches.take(patches.RESYNC_INSPECTS):
-            self.requests.set_question(question.dropped())
+        if not state.needs_inspection(outcome) or not self.patches.take(patches.RESYNC_INSPECTS):
+            self.requests.set_inspection(state.dropped())
             return outcome
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane).with_status(outcome.fields)
         inspected = await self.step(
             payloads.Activity(inspection.inspector.activity, Inspected),
-            Inspecting(inputs=inputs, verdicts=outcome.verdicts, question=question),
+            Inspecting(inputs=inputs, verdicts=outcome.verdicts, state=state),
             f"{inspection.inspector.summary} about {self.ref.key}",
             self._retry,
         )
-        self.requests.set_question(inspected.question)
+        self.requests.set_inspection(inspected.state)
         self.result = replace(self.result, step_verdicts=outcome.verdicts)
         return outcome.model_copy(update={"verdicts": inspected.verdicts})
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from temporalio import workflow
 
 from workflows.api.requests import LAST_RESYNC
+from workflows.reconcile.inspecting import InspectionState
 from workflows.reconcile.payloads import OrderSeen
-from workflows.reconcile.question import Question
 from workflows.run import patches
 
 
@@ -25,8 +25,8 @@ class Requests:
     closing         the run is about to end or to continue as new
     resynced        the last value of the annotation `RESYNC_REQUESTED` that was handled
     resync_arrived  a resync has arrived since the current reconciliation began
-    question        the state of the kind's inspection, which asks Keystone for changes by hand
-    answer_pending  the inspection has no answer yet, so a resync does not count as handled
+    inspection      the state of the kind's inspection, which asks Keystone for changes by hand
+    inspecting      the inspection has no result yet, so a resync does not count as handled
     """
 
     pending: bool = False
@@ -38,8 +38,8 @@ class Requests:
     closing: bool = False
     resynced: str = ""
     resync_arrived: bool = False
-    question: Question = field(default_factory=Question)
-    answer_pending: bool = False
+    inspection: InspectionState = field(default_factory=InspectionState)
+    inspecting: bool = False
 
     def add(self) -> None:
         self.pending = True
@@ -59,12 +59,12 @@ class Requests:
             self.request_inspection()
         self.resync_arrived = False
 
-    def set_question(self, question: Question) -> None:
-        self.question = question
-        self.answer_pending = question.is_pending
+    def set_inspection(self, inspection: InspectionState) -> None:
+        self.inspection = inspection
+        self.inspecting = inspection.is_pending
 
     def request_inspection(self) -> None:
-        self.question = self.question.model_copy(update={"wanted": True})
+        self.inspection = self.inspection.model_copy(update={"wanted": True})
 
     @property
     def is_manual(self) -> bool:
@@ -85,8 +85,8 @@ class Requests:
         return True
 
     def status_fields(self, order: OrderSeen) -> dict[str, str]:
-        """Returns the status field that acknowledges a new resync annotation, once the inspection has its answer."""
-        if self._is_unhandled(order) and not self.answer_pending:
+        """Returns the status field that acknowledges a new resync annotation, once the inspection has its result."""
+        if self._is_unhandled(order) and not self.inspecting:
             return {LAST_RESYNC: order.resync}
         return {}
 
@@ -106,13 +106,13 @@ class Requests:
         """Waits until the reconciliation with this number has ended, or the run is closing."""
         await workflow.wait_condition(lambda: self.ended_count >= number or self.closing)
 
-    async def until_answered(self) -> None:
-        """Waits until the inspection's open question has an answer. Returns at once if no question is open yet."""
-        while self.answer_pending and self.question.id and not self.closing:
+    async def until_inspected(self) -> None:
+        """Waits until the open inspection has ended. Returns at once if none is open yet."""
+        while self.inspecting and self.inspection.id and not self.closing:
             await self.until_ended(self.ended_count + 1)
 
     async def close(self) -> None:
         """Marks the run as closing, and waits until every update has returned, because updates end with their run."""
         self.closing = True
         await workflow.wait_condition(workflow.all_handlers_finished)
-        self._take_resyncs()  # the next run gets the question
+        self._take_resyncs()  # the next run makes the inspection

@@ -7,8 +7,8 @@ from datetime import datetime
 from pydantic import Field
 
 from workflows.api.meta import Model
+from workflows.reconcile.inspecting import InspectionState
 from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.question import Question
 from workflows.reconcile.verdict import Verdict
 from workflows.run.schedule import Backoff
 
@@ -23,7 +23,7 @@ class RunState(Model):
     orphaned    the input for a teardown if the order vanishes. It is set when the finalizer is added, because a
                 deletion that is already under way ignores the finalizer. A status write clears it
     resynced    the last value of the annotation that has requested a reconciliation
-    question    the state of the kind's inspection
+    inspection  the state of the kind's inspection
     """
 
     verdicts: tuple[Verdict, ...] = ()
@@ -34,7 +34,7 @@ class RunState(Model):
     stuck_since: datetime | None = Field(None, alias="collidedSince")
     orphaned: StepInput | None = Field(None, alias="bereft")
     resynced: str = ""
-    question: Question = Question()
+    inspection: InspectionState = Field(InspectionState(), alias="question")
 
     def backoff(self) -> Backoff:
         """Returns the back-off with which the next run begins."""

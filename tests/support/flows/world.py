@@ -25,9 +25,9 @@ from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, Kind
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.decision import Decision
+from workflows.reconcile.inspecting import Inspected, Inspecting
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import Remains, StepInput
-from workflows.reconcile.question import Inspected, Inspecting
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY
 
@@ -328,21 +328,21 @@ def found(finding: Finding | Exception) -> Finding:
 
 def unchanged(request: Inspecting) -> Inspected:
     """Keystone answers at once that nothing was changed."""
-    return Inspected(verdicts=request.verdicts, question=request.question.dropped())
+    return Inspected(verdicts=request.verdicts, state=request.state.dropped())
 
 
 def slow_answer(reason: str) -> Callable[[Inspecting], Inspected]:
     """Keystone answers in the reconciliation after the one that asks: with this finding, or with none."""
 
     def inspect(request: Inspecting) -> Inspected:
-        question = request.question
-        if question.wanted:
+        state = request.state
+        if state.wanted:
             soon = activity.info().started_time + timedelta(seconds=0.2)
             verdicts = tuple(each.model_copy(update={"until": soon}) for each in request.verdicts)
-            return Inspected(verdicts=verdicts, question=question.model_copy(update={"wanted": False, "id": "open"}))
+            return Inspected(verdicts=verdicts, state=state.model_copy(update={"wanted": False, "id": "open"}))
         finding = {"status": False, "reason": reason} if reason else {}
         verdicts = tuple(each.model_copy(update=finding) for each in request.verdicts)
-        return Inspected(verdicts=verdicts, question=question.dropped())
+        return Inspected(verdicts=verdicts, state=state.dropped())
 
     return inspect
 

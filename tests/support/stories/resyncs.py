@@ -32,7 +32,7 @@ class Resyncs:
         """Checks each new finding. The resource may have been repaired since the order has asked for it."""
         if not self.requested:
             return
-        if not any(question.id for question in self.story.world.questions.values()) and not self._new_findings():
+        if not any(state.id for state in self.story.world.inspections.values()) and not self._new_findings():
             self._differed.clear()
         self._differed |= {child["metadata"]["uid"] for child in self._children() if self._differs(child)}
         for child in self._new_findings():

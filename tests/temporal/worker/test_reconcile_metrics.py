@@ -23,9 +23,9 @@ from worker import assembly
 from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings
 from workflows.keystoneproject.workflow import KeystoneProject
+from workflows.reconcile.inspecting import Inspected, Inspecting
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import Admitted, OrderSeen, State, StatusPatch, Wait
-from workflows.reconcile.question import Inspected, Inspecting
 from workflows.reconcile.verdict import Outcome, Verdict
 
 ORDER = OrderSeen(uid="u", generation=1, resource_version="1", plane_key="openstack/cp")

@@ -150,7 +150,9 @@ def test_a_team_that_is_applied_and_deleted_together_sends_the_expected_number_o
     async def play():
         story = Tenants(V2_6)
         await story.begins()
-        project, user, role, credential = (story.part("two", part) for part in ("project", "user", "role", "credential"))
+        project, user, role, credential = (
+            story.part("two", part) for part in ("project", "user", "role", "credential")
+        )
         await story.is_placed("two")
         async with recording(story) as until_ready:
             for ref in (credential, role, project, user, role, credential):

@@ -53,10 +53,10 @@ class Resynced(Tenants):
         return {(name, live["metadata"]["uid"]) for (_, _, name), live in found if name.endswith("-resync-probe")}
 
     async def resync(self, part: str) -> tuple[str, ...]:
-        """Waits for the end of the question, unless it has yet to begin. Returns the reasons."""
+        """Waits for the end of the inspection, unless it has yet to begin. Returns the reasons."""
         ref = self.ref_of(part)
         await self.world.reconcile(ref, resync=True)
-        await self.until(lambda: ref not in self.world.questions or not self.world.questions[ref].id, 40)
+        await self.until(lambda: ref not in self.world.inspections or not self.world.inspections[ref].id, 40)
         return self.reasons(part)
 
     def reasons(self, part: str) -> tuple[str, ...]:
@@ -154,7 +154,7 @@ async def test_drift_found_by_a_resync_is_still_reported_by_a_new_run_and_clears
     story.changed = True
     project.fields["enabled"] = False
     await story.resync("project")
-    story.world.questions.clear()
+    story.world.inspections.clear()
     story.keystone.up = False
     await story.turns(5, 1)
     assert story.reasons("project") == ("DisabledInKeystone",)
@@ -200,7 +200,7 @@ async def test_outage_is_not_a_finding_and_the_check_is_repeated(story, gateway,
         await story.others_act()
     story.keystone.up = False
     story.keystone.gateway = gateway
-    await story.until(lambda: not story.world.questions[ref].id)
+    await story.until(lambda: not story.world.inspections[ref].id)
     assert story.reasons("role") == ("NotCheckedInKeystone",)
     assert ready(await story.world.live(ref))
     assert story.live_probes() == set()

@@ -12,7 +12,7 @@ from activities.clients.openbao.sessions import OpenBao
 from worker import assembly
 from workflows.lockout import contract
 from workflows.reconcile import payloads
-from workflows.reconcile.question import Inspected
+from workflows.reconcile.inspecting import Inspected
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 

@@ -1,4 +1,4 @@
-"""`c5c3-orders resync`: requests a reconciliation and a question to Keystone, and shows the result."""
+"""`c5c3-orders resync`: requests a reconciliation and a check in Keystone, and shows the result."""
 
 from __future__ import annotations
 

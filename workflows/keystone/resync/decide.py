@@ -3,10 +3,10 @@
 Only conditions that the steps report True are checked, because any other has a cause of its own. The steps do not
 depend on a finding, so rotations and deliveries go on, and nothing is repaired.
 
-A **question** is one round of imports, and a **finding** is a change by hand that it has detected.
+An **inspection** is one round of probes, and a **finding** is a change by hand that it has detected.
 
-A question begins at a resync, and at most once a minute. An order with a finding, or without an answer, repeats it with
-growing pauses. It does not after Keystone has refused the admin, because that could lock the admin out.
+An inspection begins at a resync, and at most once a minute. After a finding or a failure it is repeated with growing
+pauses, but not after Keystone has refused the admin, because that could lock the admin out.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from workflows.keystone.resync import messages, probes, record
 from workflows.keystone.resync.probes import Reply
 from workflows.reconcile import pace
 from workflows.reconcile.decision import Write
+from workflows.reconcile.inspecting import Inspecting, InspectionState
 from workflows.reconcile.observed import Seen
-from workflows.reconcile.question import Inspecting, Question
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict
 
@@ -44,16 +44,16 @@ KINDS = (
 """The kinds of children that Keystone is asked for, in the order of a message."""
 
 LEAST_PAUSE = timedelta(minutes=1)
-"""The shortest time between two questions of an order."""
+"""The shortest time between two inspections of an order."""
 _FIRST_REPEAT = timedelta(minutes=2)
 """When a finding is first checked again. It exceeds `LEAST_PAUSE`, so that a person's resync seldom has to wait."""
 _NEXT_LOOK = timedelta(seconds=5)
-"""How often an open question is checked, because the watcher does not signal a Ready order for a probe."""
+"""How often an open inspection is checked, because the watcher does not signal a Ready order for a probe."""
 
 
 @dataclass(frozen=True)
 class Closing:
-    """The writes that end a question. They record its findings, and then delete its probes."""
+    """The writes that end an inspection. They record its findings, and then delete its probes."""
 
     writes: tuple[Write, ...]
     linger: bool = False
@@ -61,9 +61,9 @@ class Closing:
 
 @dataclass(frozen=True)
 class Inquiry:
-    """Decides whether an order asks Keystone about its resources now, and how its conditions report the answer.
+    """Decides whether an order asks Keystone about its resources now, and how its conditions report the result.
 
-    An instance serves one reconciliation. The module's docstring explains "question" and "finding".
+    An instance serves one reconciliation.
     """
 
     request: Inspecting
@@ -71,7 +71,7 @@ class Inquiry:
     children: Manifests
 
     def subjects(self, seen: Seen) -> list[Child]:
-        """Returns the children whose resources a question checks in Keystone.
+        """Returns the children whose resources an inspection checks in Keystone.
 
         A child is left out unless the order's condition that covers it is True.
         """
@@ -80,24 +80,23 @@ class Inquiry:
         subjects = [child for child in candidates if self._type_of(child) in true_types]
         return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
-    def begun(self, question_id: str, seen: Seen) -> Question:
-        """Returns the question with which the order goes on: the stored one, or a new one if that is due now.
+    def begun(self, new_id: str, seen: Seen) -> InspectionState:
+        """Returns the state with which the order goes on. If an inspection is due, it begins and gets `new_id`.
 
-        A new question gets the id `question_id`. The question is dropped if the order is paused or has nothing to
-        check.
+        A pending inspection is dropped if the order is paused or has nothing to check.
         """
-        question = self.request.question
+        state = self.request.state
         if self._is_paused or not self.subjects(seen):
-            return question.dropped()
-        if question.id:
-            return question  # it is open already
-        due_at = self._due_at(question, seen)
+            return state.dropped()
+        if state.id:
+            return state  # it is open already
+        due_at = self._due_at(state, seen)
         if due_at is None or due_at > seen.now:
-            return question
-        return question.model_copy(update={"id": question_id, "asked_at": seen.now, "wanted": False})
+            return state
+        return state.model_copy(update={"id": new_id, "asked_at": seen.now, "wanted": False})
 
-    def reply(self, question: Question, seen: Seen) -> Reply:
-        return probes.decide_reply(question.id, self.subjects(seen), self.children, seen)
+    def reply(self, state: InspectionState, seen: Seen) -> Reply:
+        return probes.decide_reply(state.id, self.subjects(seen), self.children, seen)
 
     def closing(self, reply: Reply, seen: Seen) -> Closing:
         writes: list[Write] = []
@@ -107,74 +106,74 @@ class Inquiry:
         writes += probes.discard_all(probes.own_probes(self.children, seen), seen, failing=bool(reply.failure))
         return Closing(tuple(writes))
 
-    def verdicts(self, question: Question, seen: Seen) -> tuple[Verdict, ...]:
-        """Returns the verdicts of the steps, changed to report the findings and the state of the question."""
+    def verdicts(self, state: InspectionState, seen: Seen) -> tuple[Verdict, ...]:
+        """Returns the verdicts of the steps, changed to report the findings and the state of the inspection."""
         subjects = self.subjects(seen)
         types = {self._type_of(child) for child in subjects}
         return tuple(
-            self._verdict(verdict, subjects, question, seen) if verdict.type in types else verdict
+            self._verdict(verdict, subjects, state, seen) if verdict.type in types else verdict
             for verdict in self.request.verdicts
         )
 
-    def _verdict(self, verdict: Verdict, subjects: Sequence[Child], question: Question, seen: Seen) -> Verdict:
+    def _verdict(self, verdict: Verdict, subjects: Sequence[Child], state: InspectionState, seen: Seen) -> Verdict:
         """Returns one verdict of the steps, turned False if one of its children has a finding."""
         own = [child for child in subjects if self._type_of(child) == verdict.type]
         recorded = [(child, finding) for child in own if (finding := record.finding_of(child))]
-        due_at = self._due_at(question, seen)
-        remarks = self._remarks(question, due_at)
+        due_at = self._due_at(state, seen)
+        remarks = self._remarks(state, due_at)
         if recorded:
             reason = min((finding.reason for _, finding in recorded), key=findings.REASONS.index)  # the worst
             description = messages.describe(self.request.inputs.ref, recorded, own, self.children.plane.region)
             sentences = [description, *remarks]
         else:
-            reason = findings.UNCHECKED if question.failure else verdict.reason
+            reason = findings.UNCHECKED if state.failure else verdict.reason
             sentences = [*remarks, verdict.message]
         until = min(filter(None, (verdict.until, due_at)), default=None)
         return verdict.model_copy(
             update={"status": not recorded, "reason": reason, "message": " ".join(sentences), "until": until}
         )
 
-    def _remarks(self, question: Question, due_at: datetime | None) -> list[str]:
-        """Returns the sentences that report a question which has failed, or which has to wait."""
+    def _remarks(self, state: InspectionState, due_at: datetime | None) -> list[str]:
+        """Returns the sentences that report an inspection which has failed, or which has to wait."""
         remarks = []
-        cause = question.failure.rstrip(".")
-        if question.refused:
+        cause = state.failure.rstrip(".")
+        if state.refused:
             remarks.append(
                 f"Keystone refuses the plane's admin ({cause}). It is not asked again before the next resync; check"
                 f" ControlPlane {self.children.plane.key} first."
             )
-        elif question.failure:
+        elif state.failure:
             remarks.append(f"The last resync has no whole answer from Keystone, and is repeated ({cause}).")
-        if question.wanted and not question.id and due_at is not None:
+        if state.wanted and not state.id and due_at is not None:
             remarks.append(f"A resync waits until {rfc3339(due_at)}, because an order asks Keystone once a minute.")
         return remarks
 
-    def _due_at(self, question: Question, seen: Seen) -> datetime | None:
-        """Returns when the next question begins or the open one is checked again, or None if neither will happen."""
+    def _due_at(self, state: InspectionState, seen: Seen) -> datetime | None:
+        """Returns when the next inspection begins or the open one is checked again, or None if neither will happen."""
         if self._is_paused:
             return None
-        if question.id:
+        if state.id:
             return seen.now + _NEXT_LOOK
-        pause = self._pause(question, seen)
+        pause = self._pause(state, seen)
         if pause is None:
             return None
-        return question.asked_at + pause if question.asked_at else seen.now
+        return state.asked_at + pause if state.asked_at else seen.now
 
-    def _pause(self, question: Question, seen: Seen) -> timedelta | None:
-        """Returns the time between the last question and the next, or None if no further question is planned."""
-        if question.wanted:
+    def _pause(self, state: InspectionState, seen: Seen) -> timedelta | None:
+        """Returns the time between the last inspection and the next, or None if no further one is planned."""
+        if state.wanted:
             return LEAST_PAUSE
-        if question.refused:
+        if state.refused:
             return None  # another refused login could lock the admin out
-        asked_at = question.asked_at or seen.now
+        asked_at = state.asked_at or seen.now
         pauses = []
-        if question.failing_since is not None:
-            pauses.append(max(LEAST_PAUSE, _pause_after(asked_at - question.failing_since)))
+        if state.failing_since is not None:
+            pauses.append(max(LEAST_PAUSE, _pause_after(asked_at - state.failing_since)))
         for child in self.subjects(seen):
             finding = record.finding_of(child)
             if finding is None:
                 continue
-            if finding.version != record.version_of(child) and not question.failure:
+            if finding.version != record.version_of(child) and not state.failure:
                 pauses.append(LEAST_PAUSE)  # K-ORC has written the resource since, which may have undone the change
             else:
                 pauses.append(max(_FIRST_REPEAT, _pause_after(asked_at - finding.since)))
@@ -208,13 +207,13 @@ class Inquiry:
         return bool(order.paused) or order.restoring
 
 
-def closed(question: Question, reply: Reply, now: datetime) -> Question:
-    """Returns the question as it is stored once it has been answered, or has failed."""
+def closed(state: InspectionState, reply: Reply, now: datetime) -> InspectionState:
+    """Returns the state after an inspection that has ended or failed."""
     failing_since = None
     if reply.failure:
-        failing_since = question.failing_since or now
+        failing_since = state.failing_since or now
     update = {"id": "", "failure": reply.failure, "failing_since": failing_since, "refused": reply.refused}
-    return question.model_copy(update=update)
+    return state.model_copy(update=update)
 
 
 def _pause_after(lasted: timedelta) -> timedelta:

@@ -93,7 +93,7 @@ def _withdrawn(child: Child, by_name: Mapping[str, Child]) -> str:
     )
     if declared.get("projectRef") in by_name:
         return text
-    return f"{text} {_LOST_WITH}"  # user and project belong to other orders, so this question did not ask for them
+    return f"{text} {_LOST_WITH}"  # user and project belong to other orders, so they were not inspected
 
 
 def _changed(child: Child, finding: RecordedFinding, region: str) -> str:

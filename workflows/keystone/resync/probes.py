@@ -1,4 +1,4 @@
-"""Asks Keystone one question: an import for each of an order's resources, between two proofs (`lookup`).
+"""Makes one inspection: a probe for each of an order's resources, between two proofs (`lookup`).
 
 The first proof keeps an outage from costing more than one import. The second is made only if an import has found
 nothing. A resource is missing only if both have resolved, because a gateway's 404 and a failed list read like a missing
@@ -23,8 +23,8 @@ from workflows.reconcile.observed import Body, Seen, fingerprint, reference_to
 from workflows.reconcile.ownership import describe_foreign_child
 
 _SUFFIX = f"-resync{lookup.PROBE}"
-_QUESTION = "c5c3.io/question"
-"""Annotation of a probe: identifies its question, and the state of the children that the question is about."""
+_STAMP = "c5c3.io/question"
+"""Annotation of a probe: identifies its inspection, and the state of the children that are inspected."""
 
 PATIENCE = timedelta(seconds=30)
 """How long an import may be without a result."""
@@ -34,11 +34,11 @@ _BETWEEN_PROOFS = timedelta(minutes=1)
 
 @dataclass(frozen=True, kw_only=True)
 class Reply:
-    """Shows how far Keystone has answered a question.
+    """Shows how far an inspection has come.
 
-    linger    the question is still open, and `writes` has its next writes
+    linger    the inspection is still open, and `writes` has its next writes
     findings  by the uid of each child that was checked, how its resource differs in Keystone; None if it does not
-    failure   why the answer is missing or incomplete
+    failure   why the findings are missing or incomplete
     refused   Keystone has refused the admin's login
     """
 
@@ -78,16 +78,16 @@ def discard_all(probes: Sequence[Child], seen: Seen, *, failing: bool = False) -
     return tuple(due for probe in probes for due in discard(probe, seen, failing=failing))
 
 
-def decide_reply(question_id: str, subjects: Sequence[Child], children: Manifests, seen: Seen) -> Reply:
-    """Returns the next writes of the question about these children, or its answer once that is complete."""
-    stamp = fingerprint(" ".join([question_id, *map(record.version_of, subjects)]).encode())[:16]
+def decide_reply(inspection_id: str, subjects: Sequence[Child], children: Manifests, seen: Seen) -> Reply:
+    """Returns the next writes of the inspection of these children, or its findings once it is complete."""
+    stamp = fingerprint(" ".join([inspection_id, *map(record.version_of, subjects)]).encode())[:16]
     former = [
         probe
         for probe in own_probes(children, seen)
-        if probe.deleting or probe.metadata.annotations.get(_QUESTION) != stamp
+        if probe.deleting or probe.metadata.annotations.get(_STAMP) != stamp
     ]
     if former:
-        # K-ORC does not repeat an import that has resolved, so a question cannot use the probes of another.
+        # K-ORC does not repeat an import that has resolved, so an inspection cannot use the probes of another.
         return Reply(writes=discard_all(former, seen), linger=True)
     before = _proof("before", stamp, children)
     if unanswered := _until_proved(before, children, seen):
@@ -191,13 +191,13 @@ def _proof(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
     body = lookup.proof_for(
         children.name(name + _SUFFIX), lookup.proof_kind(plane), children.marks, plane, plane.cred_ref
     )
-    body["metadata"]["annotations"][_QUESTION] = stamp
+    body["metadata"]["annotations"][_STAMP] = stamp
     return body
 
 
 def _import(child: Child, stamp: str, children: Manifests) -> dict[str, Any]:
     body = lookup.helper(child.kind, child.metadata.name + _SUFFIX, child.metadata.namespace, children.marks)
-    body["metadata"]["annotations"] = {_QUESTION: stamp}
+    body["metadata"]["annotations"] = {_STAMP: stamp}
     return lookup.importing(body, children.plane.cred_ref, _identity(child))
 
 

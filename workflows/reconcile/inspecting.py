@@ -5,21 +5,23 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Self
 
+from pydantic import Field
+
 from workflows.api.meta import Model
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 
-class Question(Model):
-    """The state of an order's inspection, such as its question to Keystone whether a user was changed by hand.
+class InspectionState(Model):
+    """Where an order's inspections stand. One inspection may take several runs of its activity.
 
     The findings are stored on the children, so they outlast a loss of this state.
 
-    wanted         a resync has arrived since the last question began
-    id             identifies the open question; empty if there is none
-    asked_at       when the last question began
-    failure        why the last question was not answered
-    failing_since  since when questions have failed
+    wanted         a resync has arrived since the last inspection began
+    id             identifies the open inspection; empty if there is none
+    asked_at       when the last inspection began
+    failure        why the last inspection failed
+    failing_since  since when inspections have failed
     refused        the failure was a refused login, which only a resync tries again
     """
 
@@ -35,7 +37,7 @@ class Question(Model):
         return self.wanted or bool(self.id)
 
     def needs_inspection(self, outcome: Outcome) -> bool:
-        """True if the inspection has to run after steps with this outcome."""
+        """True if the activity has to run after steps with this outcome."""
         if outcome.needs_inspection or self.id:
             return True  # an earlier inspection has left a finding, or is not finished
         if not any(verdict.status for verdict in outcome.verdicts):
@@ -43,7 +45,7 @@ class Question(Model):
         return self.wanted or bool(self.failure)
 
     def dropped(self) -> Self:
-        """Returns the state without its pending question, for an order that cannot be inspected now."""
+        """Returns the state without its pending inspection, for an order that cannot be inspected now."""
         return self.model_copy(update={"wanted": False, "id": ""})
 
 
@@ -52,11 +54,11 @@ class Inspecting(Model):
 
     inputs: StepInput
     verdicts: tuple[Verdict, ...]
-    question: Question
+    state: InspectionState = Field(alias="question")
 
 
 class Inspected(Model):
     """The result of an inspection. Its `verdicts` replace those of the steps."""
 
     verdicts: tuple[Verdict, ...]
-    question: Question
+    state: InspectionState = Field(alias="question")
