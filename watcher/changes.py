@@ -14,7 +14,7 @@ from typing import Any
 from activities.clients.kube.cluster import Object
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, NOT_REPORTED, is_paused
 from workflows.keystone import korc
-from workflows.keystone.adoption import INTERIM, KEYSTONE_ID
+from workflows.keystone.provision.adoption import INTERIM, KEYSTONE_ID
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.times import seconds
 

@@ -11,10 +11,11 @@ from activities.step.functions import implements
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, KORC_USER, LEASE
 from workflows.children.removal import Removing
 from workflows.delivery.secret import delivered_reference
-from workflows.keystone import adoption, legacy, projects
-from workflows.keystone.consumers import AWAIT_CONSUMERS, decide_consumers
-from workflows.keystone.removal import KORC
-from workflows.keystone.revocation import revocations
+from workflows.keystone import legacy, projects
+from workflows.keystone.provision import adoption
+from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, decide_consumers
+from workflows.keystone.teardown.removal import KORC
+from workflows.keystone.teardown.revocation import revocations
 from workflows.reconcile.naming import CLAIMS, claim_name, keystone_name_key
 
 _CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")

@@ -10,8 +10,8 @@ from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
-from workflows.keystone.catalog import Entry
 from workflows.keystone.lookup import proof_kind
+from workflows.keystone.services.catalog import Entry
 from workflows.keystonecatalogentry import kind
 from workflows.keystonecatalogentry.decide import SUFFIXES, EntryOrder, decide
 from workflows.keystonecatalogentry.service_type import ServiceType

@@ -21,7 +21,7 @@ from workflows.declaration.owners import namespace_label
 from workflows.declaration.references import name_at
 from workflows.keystone.lookup import proof_kind
 from workflows.keystone.membership import GroupMembership, Membership
-from workflows.keystone.revocation import domain_of, revocations
+from workflows.keystone.teardown.revocation import domain_of, revocations
 from workflows.keystoneroleassignment import claim, decide, kind, manifests, reasons
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen, reference

@@ -23,7 +23,8 @@ from tests.support.things import probe_name, project_manifests, project_name
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET, Kind
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
+from workflows.keystone.provision import adoption
 from workflows.keystoneproject import manifests
 from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef

@@ -23,7 +23,8 @@ from workflows.api.kinds import (
 )
 from workflows.api.meta import is_true
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
-from workflows.keystoneservice import delivery, manifests
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins.clouds import Cloud
 

@@ -8,7 +8,8 @@ from typing import Any
 from tests.support.things import plane
 from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystoneservice import Account, Catalog, KeystoneServiceSpec
-from workflows.keystoneservice import delivery, manifests
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.order import OrderRef
 

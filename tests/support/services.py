@@ -32,7 +32,8 @@ from workflows.api.kinds import (
 )
 from workflows.declaration.sequence import run_steps
 from workflows.declaration.steps import Step
-from workflows.keystoneservice import delivery, manifests
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput, Wait

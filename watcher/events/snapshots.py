@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
-from workflows.keystone.adoption import KEYSTONE_ID
+from workflows.keystone.provision.adoption import KEYSTONE_ID
 from workflows.reconcile.order import OrderRef
 
 Name = tuple[str, str]

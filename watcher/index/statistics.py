@@ -15,7 +15,8 @@ from activities.clients.kube.cluster import Object
 from watcher import changes, metrics
 from workflows.declaration.kind import Registry
 from workflows.delivery import backup
-from workflows.keystone import consumers, findings, korc, membership
+from workflows.keystone import findings, korc, membership
+from workflows.keystone.teardown import consumers
 from workflows.logins import delivery
 from workflows.reconcile import gates, payloads
 from workflows.reconcile.conditions import ALL_READY, NOT_ALL_READY, PAUSED

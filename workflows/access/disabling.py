@@ -3,9 +3,10 @@
 An undo must not enable what Keystone's administrator had disabled. So an import reads the resource first, and the write
 that disables the child records the result in an annotation. The record stays until the resource is enabled again.
 
-K-ORC makes the resource match the child's whole spec. Unlike an order's writes (`workflows.keystone.updates`), this one
-does not wait for a name or URL that was changed by hand to be changed back, because the access has to end. A
-project keeps its tags and its description: each write to it follows an import, and carries both as imported.
+K-ORC makes the resource match the child's whole spec. Unlike an order's writes
+(`workflows.keystone.provision.updates`), this one does not wait for a name or URL that was changed by hand to be
+changed back, because the access has to end. A project keeps its tags and its description: each write to it follows an
+import, and carries both as imported.
 """
 
 from __future__ import annotations
@@ -18,9 +19,10 @@ from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, done, impossible, pending
 from workflows.children.state import Phase
-from workflows.keystone import adoption, korc, lookup
+from workflows.keystone import korc, lookup
 from workflows.keystone.child import decide_child, unlatch
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
+from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Seen, reference_to
 

@@ -8,7 +8,8 @@ from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, together
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
+from workflows.keystone.provision import adoption
 from workflows.reconcile.observed import Seen
 
 

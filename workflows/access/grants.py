@@ -1,7 +1,7 @@
 """Decides on an order's roles and application credentials during a lockout.
 
-Both are deleted as in a teardown, with Keystone's confirmation (`workflows.keystone.revocation`). An undo writes
-nothing, because the order makes them again like any lost child.
+Both are deleted as in a teardown, with Keystone's confirmation (`workflows.keystone.teardown.revocation`). An undo
+writes nothing, because the order makes them again like any lost child.
 """
 
 from __future__ import annotations
@@ -12,8 +12,10 @@ from workflows.children.manifests import Manifests, revoking_all
 from workflows.children.progress import Progress, done, of_removal, pending
 from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.overlap import CREDENTIAL, VALUE
-from workflows.keystone import adoption, korc, revocation
+from workflows.keystone import korc
 from workflows.keystone.declared import ASSIGNMENTS, PROOFS, SECRETS
+from workflows.keystone.provision import adoption
+from workflows.keystone.teardown import revocation
 from workflows.logins.credentials import decide_revocations
 from workflows.reconcile.observed import Seen
 

@@ -15,8 +15,9 @@ from workflows.api.kinds import KORC_PROJECT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, impossible
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
 from workflows.keystone.child import has_no_login
+from workflows.keystone.provision import adoption
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Seen
 

@@ -14,8 +14,9 @@ from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, impossible, pending
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
 from workflows.keystone.child import decide_child
+from workflows.keystone.provision import adoption
 from workflows.logins import passwords
 from workflows.reconcile.decision import Act, patch, write
 from workflows.reconcile.naming import keystone_name_key

@@ -1,7 +1,8 @@
 """The policy for deleting and waking the children of one controller.
 
 The plain policy deletes a child at once and waits until it is gone. A controller that needs more has a subclass:
-`workflows.keystone.removal` for K-ORC, and `workflows.delivery.removal` for the PushSecrets of External Secrets.
+`workflows.keystone.teardown.removal` for K-ORC, and `workflows.delivery.removal` for the PushSecrets of External
+Secrets.
 """
 
 from __future__ import annotations

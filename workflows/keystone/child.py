@@ -1,7 +1,7 @@
 """Decides on the state of one K-ORC child and on its next writes.
 
-Each kind turns these states into its own conditions. `workflows.keystone.provisioning` handles the children for which
-K-ORC could adopt an existing resource.
+Each kind turns these states into its own conditions. `workflows.keystone.provision.provisioning` handles the children
+for which K-ORC could adopt an existing resource.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ from workflows.api.kinds import (
 )
 from workflows.api.meta import find
 from workflows.children.state import ChildState, Phase, decide_declared, foreign_or_deleting
-from workflows.keystone import adoption, korc, waking
+from workflows.keystone import korc, waking
+from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Act, Decision, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.ownership import Marks

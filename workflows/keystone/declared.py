@@ -8,7 +8,7 @@ from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.children.declared import Children
 from workflows.declaration.plane import Location, PlaneUse
-from workflows.keystone.removal import KORC, KORC_SECRETS
+from workflows.keystone.teardown.removal import KORC, KORC_SECRETS
 from workflows.reconcile.gates import admin_credential
 
 CREDENTIALS = Children(kinds.KORC_APPLICATION_CREDENTIAL, controller=KORC)

@@ -1,7 +1,7 @@
 """Serves the children and claims that earlier releases have left. A new installation never has them.
 
 - **Nameless children.** A User or Service was created without `spec.resource.name`, so K-ORC named the resource after
-  the object. Such a child gets the interim name while it has no id (`workflows.keystone.adoption`).
+  the object. Such a child gets the interim name while it has no id (`workflows.keystone.provision.adoption`).
 - **Shared users.** Another order could ask for that object's name. K-ORC then adopted one user for both orders.
 - **Folded claims.** The claim on a service's name covered all its spellings, although Keystone distinguishes them.
 """
@@ -14,9 +14,10 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
 from workflows.keystone.child import abandon
-from workflows.keystone.probing import Probed
+from workflows.keystone.provision import adoption
+from workflows.keystone.provision.probing import Probed
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.naming import EXACT
 from workflows.reconcile.observed import Seen, mention

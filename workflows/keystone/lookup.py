@@ -25,7 +25,7 @@ from workflows.children.removal import SWEPT_WITH
 from workflows.children.state import ChildState, Phase, as_declared
 from workflows.keystone import korc
 from workflows.keystone.child import check_writable, switch_login
-from workflows.keystone.probing import has_lost_resource
+from workflows.keystone.provision.probing import has_lost_resource
 from workflows.reconcile.decision import Act, Write, write
 from workflows.reconcile.observed import Body, Seen, reference_to
 from workflows.reconcile.ownership import Marks

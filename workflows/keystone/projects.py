@@ -13,7 +13,8 @@ from workflows.api.child import Child
 from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.plane_spec import AllowedProject
-from workflows.keystone import adoption, lookup
+from workflows.keystone import lookup
+from workflows.keystone.provision import adoption
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef

@@ -4,7 +4,7 @@ K-ORC reconciles a failing object after any change of it. It resets the object's
 
 A refused login is not repeated, because Keystone may lock the user out. K-ORC makes a user, a project, a service or an
 endpoint match its whole spec, which could undo an administrator's change. So the decision on such a child wakes it,
-behind the guards of `workflows.keystone.updates`. Every other child is woken without a guard.
+behind the guards of `workflows.keystone.provision.updates`. Every other child is woken without a guard.
 """
 
 from __future__ import annotations
@@ -14,7 +14,9 @@ from datetime import datetime
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.children.waking import WAKE_UPS, wake, wake_if_due
-from workflows.keystone import adoption, inherited_role, korc
+from workflows.keystone import korc
+from workflows.keystone.provision import adoption
+from workflows.keystone.teardown import inherited_role
 from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Seen
 
@@ -53,7 +55,8 @@ def plain_wake_up(child: Child, seen: Seen, *, removing: bool) -> tuple[Write, .
 def guarded_wake_up(child: Child, seen: Seen) -> tuple[Write, ...]:
     """Returns the write that wakes K-ORC on a failing managed User, Project, Service or Endpoint, if it is due.
 
-    It could undo an administrator's change, so the caller has to check Keystone first (`workflows.keystone.updates`).
+    It could undo an administrator's change, so the caller has to check Keystone first
+    (`workflows.keystone.provision.updates`).
     """
     return _wake_up_if_due(child, seen) if _needs_guard(child) else ()
 

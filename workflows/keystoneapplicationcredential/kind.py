@@ -25,11 +25,11 @@ from workflows.declaration.steps import (
 from workflows.delivery import backup
 from workflows.delivery.removal import BACKUPS
 from workflows.delivery.secret import DELIVERED_SECRET
-from workflows.keystone.consumers import AWAIT_CONSUMERS
 from workflows.keystone.declared import FOR_LOGINS, PROOFS, SERVICES
 from workflows.keystone.membership import REFERENCED_BY_CREDENTIALS as HOLD
 from workflows.keystone.membership import is_last_role
 from workflows.keystone.resync.declared import in_keystone
+from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS
 from workflows.keystoneapplicationcredential import decide, reasons
 from workflows.logins import credentials
 

@@ -1,4 +1,4 @@
-"""Decides on a KeystoneCatalogEntry: its type, and then its service and endpoints (`workflows.keystone.catalog`)."""
+"""Decides on a KeystoneCatalogEntry: its type, and then its service and endpoints."""
 
 from __future__ import annotations
 
@@ -14,10 +14,12 @@ from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, plain_marks
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, catalog, endpoints, korc, lookup, provisioning
-from workflows.keystone.catalog import Entry, Suffixes
+from workflows.keystone import korc, lookup
 from workflows.keystone.child import reasons_by_phase
 from workflows.keystone.declared import ENDPOINTS, PROOFS, REGIONS, SERVICES
+from workflows.keystone.provision import adoption, provisioning
+from workflows.keystone.services import catalog, endpoints
+from workflows.keystone.services.catalog import Entry, Suffixes
 from workflows.keystonecatalogentry import reasons, service_type
 from workflows.keystonecatalogentry.service_type import ServiceType
 from workflows.reconcile import gates, unknown

@@ -14,10 +14,11 @@ from workflows.api.controlplane import PLANE_TYPES
 from workflows.api.kinds import KORC_SERVICE
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, korc, lookup
+from workflows.keystone import korc, lookup
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.manifests import imported
-from workflows.keystone.probing import claiming, repeat_if_stale
+from workflows.keystone.provision import adoption
+from workflows.keystone.provision.probing import claiming, repeat_if_stale
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body, Seen, reference_to
 from workflows.reconcile.order import OrderRef

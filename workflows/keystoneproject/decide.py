@@ -13,8 +13,9 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
 from workflows.api.plane_spec import AllowedProject
 from workflows.children.manifests import Manifests
-from workflows.keystone import probing, projects, provisioning
+from workflows.keystone import projects
 from workflows.keystone.child import on_delete
+from workflows.keystone.provision import probing, provisioning
 from workflows.keystoneproject import existing, manifests, reasons
 from workflows.keystoneproject.condition import blocked
 from workflows.reconcile.decision import Decision

@@ -14,8 +14,9 @@ from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.plane_spec import AllowedProject
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import findings, korc, probing, projects, updates
+from workflows.keystone import findings, korc, projects
 from workflows.keystone.child import decide_child, retry_latched, unlatch
+from workflows.keystone.provision import probing, updates
 from workflows.keystoneproject import manifests, reasons
 from workflows.keystoneproject.condition import blocked
 from workflows.reconcile.decision import Act, Decision, write

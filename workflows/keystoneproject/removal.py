@@ -10,10 +10,11 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.children.removal import Removing, decide_removal
-from workflows.keystone import adoption, projects
+from workflows.keystone import projects
 from workflows.keystone.child import has_no_login, on_delete
 from workflows.keystone.declared import PROJECTS, PROOFS
-from workflows.keystone.removal import spare
+from workflows.keystone.provision import adoption
+from workflows.keystone.teardown.removal import spare
 from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Seen, mention, reference_to
 from workflows.reconcile.ownership import Marks

@@ -19,9 +19,11 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, LEASE
 from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
-from workflows.keystone import adoption, korc, revocation
+from workflows.keystone import korc
 from workflows.keystone.child import detach, detach_without_login
 from workflows.keystone.lookup import PROBE
+from workflows.keystone.provision import adoption
+from workflows.keystone.teardown import revocation
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
 from workflows.reconcile.observed import Body, Seen, mention, reference, reference_to

@@ -21,12 +21,13 @@ from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
-from workflows.keystone import adoption, binding, korc, membership, projects
+from workflows.keystone import binding, korc, membership, projects
 from workflows.keystone.child import PROBING, blocked, decide_child
 from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.membership import GroupMembership, Membership
-from workflows.keystone.revocation import revocations
+from workflows.keystone.provision import adoption
+from workflows.keystone.teardown.revocation import revocations
 from workflows.keystoneroleassignment import claim, existing, manifests, reasons
 from workflows.keystoneroleassignment.group import decide_group, group_key, imports_another
 from workflows.reconcile import unknown

@@ -11,9 +11,10 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_ROLE_ASSIGNMENT
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import korc, lookup, probing, projects
+from workflows.keystone import korc, lookup, projects
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.manifests import imported
+from workflows.keystone.provision import probing
 from workflows.keystoneroleassignment import reasons
 from workflows.reconcile.decision import Act, write
 from workflows.reconcile.observed import Body, Seen

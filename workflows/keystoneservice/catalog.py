@@ -9,9 +9,10 @@ from workflows.api.child import Child
 from workflows.api.orders.keystoneservice import Catalog, CatalogStatus, EndpointStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, provisioning, same_type
-from workflows.keystone.catalog import Entry, decide_condition, decide_endpoints
 from workflows.keystone.child import reasons_by_phase
+from workflows.keystone.provision import adoption, provisioning
+from workflows.keystone.services import same_type
+from workflows.keystone.services.catalog import Entry, decide_condition, decide_endpoints
 from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.blocks import CATALOG_CONDITION
 from workflows.keystoneservice.manifests import ServiceOrder

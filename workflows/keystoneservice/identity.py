@@ -18,8 +18,8 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
 from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus
 from workflows.delivery.overlap import CREDENTIAL, VALUE
-from workflows.keystone.adoption import is_interim
-from workflows.keystone.revocation import LOGIN
+from workflows.keystone.provision.adoption import is_interim
+from workflows.keystone.teardown.revocation import LOGIN
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins.passwords import STEM

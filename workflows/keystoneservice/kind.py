@@ -15,10 +15,11 @@ from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.plane import Awaited
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Step
-from workflows.keystone.consumers import AWAIT_CONSUMERS
 from workflows.keystone.declared import FOR_LOGINS
 from workflows.keystone.resync.declared import in_keystone
-from workflows.keystoneservice import gates, identity, manifests, reasons, rotation, sweep, unserved
+from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS
+from workflows.keystoneservice import gates, identity, manifests, reasons, sweep, unserved
+from workflows.keystoneservice.accounts import rotation
 
 _CATALOG = ConditionType(
     reasons.CATALOG_READY,

@@ -8,7 +8,8 @@ ExternalSecret gets them with its next write, or once the order's labels or anno
 from __future__ import annotations
 
 from workflows.declaration.steps import Step
-from workflows.keystoneservice import delivery, gates
+from workflows.keystoneservice import gates
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.observed import Body, Seen

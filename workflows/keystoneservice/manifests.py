@@ -24,8 +24,8 @@ from workflows.api.kinds import (
 from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.children.manifests import Manifests
 from workflows.delivery.secret import delivered_name
-from workflows.keystone.catalog import Entry, Suffixes
 from workflows.keystone.manifests import imported, managed
+from workflows.keystone.services.catalog import Entry, Suffixes
 from workflows.logins.passwords import GENERATION, STEM
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.naming import claim_name, keystone_name_key

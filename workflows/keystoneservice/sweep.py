@@ -10,7 +10,6 @@ from workflows.api.orders.keystoneservice import Catalog, KeystoneServiceSpec
 from workflows.children.declared import Beside, Children
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES
-from workflows.keystone.catalog import kept_endpoints
 from workflows.keystone.declared import (
     ASSIGNMENTS,
     CREDENTIALS,
@@ -24,9 +23,10 @@ from workflows.keystone.declared import (
     USERS,
 )
 from workflows.keystone.lookup import PROBE
-from workflows.keystone.revocation import LOGIN
+from workflows.keystone.services.catalog import kept_endpoints
+from workflows.keystone.teardown.revocation import LOGIN
 from workflows.keystoneservice import unserved
-from workflows.keystoneservice.delivery import backup_name, consumer_name, source_name
+from workflows.keystoneservice.delivering.delivery import backup_name, consumer_name, source_name
 from workflows.keystoneservice.manifests import ENDPOINT_SUFFIXES, ServiceOrder, entry, prefix, role_slug, roles
 from workflows.logins.passwords import STEM
 from workflows.reconcile.observed import Seen

@@ -13,8 +13,9 @@ from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStat
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, applies, blocking
 from workflows.delivery.secret import delivered_reference
-from workflows.keystone import adoption, korc, probing, provisioning
+from workflows.keystone import korc
 from workflows.keystone.child import blocked, reasons_by_phase
+from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystoneuser import manifests, reasons, schedule
 from workflows.logins import passwords
 from workflows.logins.schedule import next_rotation

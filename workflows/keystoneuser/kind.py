@@ -20,9 +20,9 @@ from workflows.declaration.steps import (
 from workflows.delivery import backup
 from workflows.delivery.removal import BACKUPS
 from workflows.delivery.secret import DELIVERED_SECRET
-from workflows.keystone.consumers import AWAIT_CONSUMERS
 from workflows.keystone.declared import FOR_LOGINS, PROOFS, SECRETS, USERS
 from workflows.keystone.resync.declared import in_keystone
+from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS
 from workflows.keystoneuser import manifests, reasons, schedule, scope
 
 _USER = ConditionType(reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR)

@@ -14,7 +14,7 @@ from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
-from workflows.keystone.revocation import recorded_start, revocations
+from workflows.keystone.teardown.revocation import recorded_start, revocations
 from workflows.logins.generations import Generations
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen

@@ -26,9 +26,11 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET, STORE_KINDS
 from workflows.api.orders.keystoneservice import Account
 from workflows.api.rotation import CredentialStatus
-from workflows.keystone.revocation import LOGIN
-from workflows.keystoneservice import delivery, kind, manifests, password, reasons, rotation, sweep
-from workflows.keystoneservice.account import admin_refusal, decide_account, names_admin
+from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystoneservice import kind, manifests, reasons, sweep
+from workflows.keystoneservice.accounts import password, rotation
+from workflows.keystoneservice.accounts.account import admin_refusal, decide_account, names_admin
+from workflows.keystoneservice.delivering import delivery
 from workflows.logins.delivery import no_authority, not_published
 from workflows.logins.generations import Series
 from workflows.logins.login import CAUSE, is_refused

@@ -10,8 +10,8 @@ from activities.step.functions import implements
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_SERVICE
 from workflows.api.orders.keystoneservice import Catalog
-from workflows.keystone import same_type
-from workflows.keystone.catalog import describe_plain
+from workflows.keystone.services import same_type
+from workflows.keystone.services.catalog import describe_plain
 from workflows.keystoneservice import kind, manifests, unserved
 from workflows.keystoneservice.catalog import decide_catalog, name_other_services
 from workflows.reconcile import unknown

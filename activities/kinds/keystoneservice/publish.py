@@ -1,4 +1,4 @@
-"""The step that delivers a KeystoneService's login. `workflows.keystoneservice.publish` makes its decisions."""
+"""Delivers a KeystoneService's login. `workflows.keystoneservice.delivering.publish` makes the decisions."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from activities.step.functions import implements
 from workflows.api.kinds import SECRET
 from workflows.api.rotation import CredentialStatus
 from workflows.delivery.overlap import VALUE
-from workflows.keystoneservice import delivery, kind, reasons, unserved
-from workflows.keystoneservice.publish import LoginContent, decide_publish
+from workflows.keystoneservice import kind, reasons, unserved
+from workflows.keystoneservice.delivering import delivery
+from workflows.keystoneservice.delivering.publish import LoginContent, decide_publish
 from workflows.logins.formats import describe_unreadable
 from workflows.logins.passwords import STEM
 from workflows.reconcile import unknown

@@ -19,7 +19,7 @@ from tests.support.services import ACCOUNT, Registered
 from tests.support.waiting import until
 from tests.support.world import retried, run
 from workflows.api.kinds import CONTROL_PLANE, SECRET, SECRET_STORE
-from workflows.keystoneservice import delivery
+from workflows.keystoneservice.delivering import delivery
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import RotationRequest, StepInput

@@ -12,8 +12,9 @@ from activities.clients.kube.cluster import Object
 from activities.projection import projection
 from tests.support.services import ACCOUNT, CATALOG, Registered
 from workflows.api.kinds import KEYSTONE_SERVICE, KORC_USER, LEASE
-from workflows.keystone import probing
-from workflows.keystoneservice import delivery, manifests
+from workflows.keystone.provision import probing
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.delivering import delivery
 from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.row("S13")

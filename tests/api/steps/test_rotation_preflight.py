@@ -9,7 +9,7 @@ from tests.api.steps.test_account_steps import nudge, password
 from tests.support.services import Registered
 from workflows.api.kinds import EXTERNAL_SECRET
 from workflows.delivery.external_secrets import PREFLIGHT
-from workflows.keystoneservice import delivery
+from workflows.keystoneservice.delivering import delivery
 from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.row("A12")

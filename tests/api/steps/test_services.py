@@ -29,7 +29,8 @@ from workflows.api.kinds import (
 )
 from workflows.api.orders.keystoneservice import Catalog
 from workflows.keystone.declared import DOMAINS
-from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.keystoneservice import manifests, sweep
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.kind import KIND
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef

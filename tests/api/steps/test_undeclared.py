@@ -9,7 +9,8 @@ from activities.projection import projection
 from tests.support.services import ACCOUNT, Registered
 from tests.support.world import run
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET
-from workflows.keystoneservice import delivery, manifests
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.delivering import delivery
 from workflows.reconcile.order import OrderRef
 
 

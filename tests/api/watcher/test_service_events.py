@@ -39,7 +39,7 @@ from workflows.api.kinds import (
     PUSH_SECRET,
     SECRET,
 )
-from workflows.keystoneservice import delivery
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.kind import KIND
 from workflows.keystoneservice.manifests import ServiceOrder, prefix
 from workflows.logins.passwords import GENERATION

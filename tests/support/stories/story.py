@@ -29,7 +29,7 @@ from tests.support.stories.revocations import Revocations
 from tests.support.world import REGISTRATIONS, World
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, Kind
-from workflows.keystone.adoption import INTERIM
+from workflows.keystone.provision.adoption import INTERIM
 from workflows.reconcile.gates import ACCESS_REVOKED
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

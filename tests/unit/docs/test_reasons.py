@@ -21,7 +21,7 @@ from workflows.api.controlplane import NOT_REPORTED
 from workflows.delivery import backup
 from workflows.keystone import findings, korc, membership
 from workflows.keystone.child import PROBING
-from workflows.keystone.consumers import AWAIT_CONSUMERS, SECRET_IN_USE
+from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, SECRET_IN_USE
 from workflows.logins.delivery import NOT_PUBLISHED
 from workflows.reconcile import conditions, gates, payloads
 from workflows.registry import with_planes

@@ -12,7 +12,7 @@ from tests import ROOT
 from workflows.api.kinds import KORC_GROUP, Kind
 from workflows.children.declared import Beside
 from workflows.declaration.kind import OrderKind
-from workflows.keystone.removal import KORC
+from workflows.keystone.teardown.removal import KORC
 from workflows.registry import REGISTRY, with_planes
 
 each_kind = pytest.mark.parametrize("kind", list(REGISTRY), ids=lambda kind: kind.name)

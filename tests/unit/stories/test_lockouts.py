@@ -22,7 +22,7 @@ from worker.cli.revoke import revoke
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_USER, LEASE
 from workflows.api.lockout import LABELS, REPORT, Lockout, LockoutPhase, Report
-from workflows.keystone.adoption import is_tag
+from workflows.keystone.provision.adoption import is_tag
 from workflows.lockout.contract import LeaseRef
 from workflows.lockout.decide import RESTORED_SECONDS
 from workflows.registry import REGISTRY

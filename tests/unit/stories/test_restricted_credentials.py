@@ -7,7 +7,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import ROLE
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_SERVICE
-from workflows.keystone.same_type import other_services
+from workflows.keystone.services.same_type import other_services
 from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef
 

@@ -12,7 +12,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
 from workflows.api.kinds import KORC_ENDPOINT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_SERVICE, KORC_USER, SECRET
-from workflows.keystone.revocation import REVOKES
+from workflows.keystone.teardown.revocation import REVOKES
 from workflows.keystoneservice.manifests import role_slug
 
 READER = f"role-{role_slug('reader')}"

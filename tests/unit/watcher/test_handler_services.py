@@ -23,7 +23,7 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
-from workflows.keystoneservice import delivery
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.kind import KIND
 from workflows.keystoneservice.manifests import prefix, role_slug
 from workflows.logins.passwords import GENERATION

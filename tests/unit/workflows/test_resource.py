@@ -28,13 +28,14 @@ from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, SECRET
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.api.orders.keystoneservice import AccountStatus
 from workflows.children.removal import decide_removal
-from workflows.keystone.adoption import KEYSTONE_ID
 from workflows.keystone.declared import PROJECTS, SERVICES
+from workflows.keystone.provision.adoption import KEYSTONE_ID
 from workflows.keystoneproject import manifests as project_children
 from workflows.keystoneproject.decide import decide
-from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.account import decide_account
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
+from workflows.keystoneservice.delivering import delivery
 from workflows.logins.passwords import GENERATION, MAYBE_RECORDED
 from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.observed import Body, Key, Seen, reference_to

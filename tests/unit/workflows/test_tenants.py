@@ -30,7 +30,7 @@ from workflows.keystone.membership import Membership
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
 from workflows.keystoneroleassignment.decide import check_consent
-from workflows.keystoneservice import rotation
+from workflows.keystoneservice.accounts import rotation
 from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import UserOrder, decide
 from workflows.logins import clouds, passwords

@@ -12,7 +12,8 @@ from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
 from workflows.api.rotation import live_credential_id
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
+from workflows.keystone.provision import adoption
 
 Ids = Mapping[tuple[Kind, str], str]
 """The Keystone ids of children, by kind and name."""
@@ -146,7 +147,7 @@ def _ordered_credentials(
 def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Grant]) -> dict[Grant, Owned]:
     """Returns the inherited grants that have the role, actor and project of an ordered one, each with that child.
 
-    K-ORC mistakes such a grant for the ordered one. See `workflows.keystone.inherited_role`.
+    K-ORC mistakes such a grant for the ordered one. See `workflows.keystone.teardown.inherited_role`.
     """
     # Children in deletion count too, because such a grant blocks their deletion.
     children = [owned for owned in inventory.children if owned.order and owned.order.control_plane == plane.key]

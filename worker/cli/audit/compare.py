@@ -20,7 +20,8 @@ from workflows.access.projects import is_made
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.lockout import Lockout
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
+from workflows.keystone.provision import adoption
 from workflows.reconcile.naming import keystone_name_key
 
 _NOUN_OF = {

@@ -13,7 +13,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import PLANE_TYPES
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY, KEYSTONE_SERVICE, KORC_SERVICE
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS
-from workflows.keystone import same_type
+from workflows.keystone.services import same_type
 from workflows.reconcile.observed import child_of
 
 AREA = "orders"

@@ -8,8 +8,8 @@ from worker.cli.arguments import ProjectName
 from worker.cli.errors import NotDone, complain
 from worker.cli.plane.lists import Lists, Row
 from workflows.api.controlplane import ControlPlane
-from workflows.keystone.adoption import is_tag
 from workflows.keystone.projects import is_reserved
+from workflows.keystone.provision.adoption import is_tag
 
 
 class UnknownProject(NotDone):

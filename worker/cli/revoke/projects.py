@@ -16,7 +16,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
-from workflows.keystone import adoption
+from workflows.keystone.provision import adoption
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef

@@ -20,7 +20,8 @@ from workflows.api.child import Child
 from workflows.api.rotation import live_credential_id
 from workflows.children.manifests import Manifests
 from workflows.declaration.inspection import Inspection
-from workflows.keystone import adoption, findings, korc, lookup
+from workflows.keystone import findings, korc, lookup
+from workflows.keystone.provision import adoption
 from workflows.keystone.resync import messages, probes, record
 from workflows.keystone.resync.probes import Reply
 from workflows.reconcile import pace

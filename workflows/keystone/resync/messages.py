@@ -7,7 +7,8 @@ from shlex import quote
 
 from workflows.api import kinds
 from workflows.api.child import Child
-from workflows.keystone import adoption, korc, projects
+from workflows.keystone import korc, projects
+from workflows.keystone.provision import adoption
 from workflows.keystone.resync import record
 from workflows.keystone.resync.record import RecordedFinding
 from workflows.reconcile.order import OrderRef

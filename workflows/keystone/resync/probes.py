@@ -15,7 +15,8 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_DOMAIN, KORC_ROLE_ASSIGNMENT
 from workflows.children.manifests import Manifests
-from workflows.keystone import adoption, korc, lookup
+from workflows.keystone import korc, lookup
+from workflows.keystone.provision import adoption
 from workflows.keystone.resync import record
 from workflows.keystone.resync.record import RecordedFinding
 from workflows.reconcile.decision import Act, Write, patch, write

@@ -21,7 +21,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.meta import Model
 from workflows.keystone import findings, korc
-from workflows.keystone.endpoints import region_of
+from workflows.keystone.services.endpoints import region_of
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import reference_to
 

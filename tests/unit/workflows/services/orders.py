@@ -11,7 +11,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import EXTERNAL_SECRET, KORC_REGION, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase
-from workflows.keystoneservice.delivery import consumer_name
+from workflows.keystoneservice.delivering.delivery import consumer_name
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.decision import Act, Decision, Write
 from workflows.reconcile.observed import Body, Key, Seen

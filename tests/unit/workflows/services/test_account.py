@@ -16,8 +16,9 @@ from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT,
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.children.removal import Removing
 from workflows.keystone.korc import UNLATCHED_AT, just_fetched
-from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.account import admin_refusal, decide_account, names_admin
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.accounts.account import admin_refusal, decide_account, names_admin
+from workflows.keystoneservice.delivering import delivery
 from workflows.logins.passwords import GENERATION, MAYBE_RECORDED, generation_of
 from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.observed import Key

@@ -12,7 +12,7 @@ from tests.support.things import plane
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_USER, SECRET
-from workflows.keystoneservice import delivery
+from workflows.keystoneservice.delivering import delivery
 from workflows.logins.clouds import Cloud
 from workflows.logins.passwords import generation_of
 

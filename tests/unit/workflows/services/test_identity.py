@@ -14,9 +14,10 @@ from tests.unit.workflows.services.orders import DONE, Live, does
 from workflows.api.meta import Model
 from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.children.removal import decide_removal
-from workflows.keystoneservice import delivery, identity, manifests, sweep
-from workflows.keystoneservice.account import decide_account
+from workflows.keystoneservice import identity, manifests, sweep
+from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.identity import FormerIdentity
 from workflows.reconcile.decision import Act, Decision
 

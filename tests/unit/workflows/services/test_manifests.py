@@ -23,7 +23,8 @@ from workflows.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, KORC_SERVICE, KO
 from workflows.api.meta import Meta
 from workflows.api.orders.keystoneservice import Endpoint
 from workflows.keystoneproject import manifests as projects
-from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.keystoneservice import manifests, sweep
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.kind import KIND
 
 ADMIN = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}

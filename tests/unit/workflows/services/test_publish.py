@@ -14,8 +14,9 @@ from tests.support.things import NOW, condition
 from tests.unit.workflows.services.orders import Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
-from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.publish import LoginContent, decide_publish
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.delivering import delivery
+from workflows.keystoneservice.delivering.publish import LoginContent, decide_publish
 from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.observed import Key, fingerprint

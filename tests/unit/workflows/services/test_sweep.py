@@ -23,7 +23,8 @@ from workflows.api.kinds import (
 from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.removal import overdue_pushes
-from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.keystoneservice import manifests, sweep
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.decision import Act
 from workflows.reconcile.observed import Key, Seen

@@ -18,7 +18,8 @@ from workflows.api.rotation import CredentialStatus
 from workflows.children.state import Phase
 from workflows.declaration.references import Spec
 from workflows.declaration.steps import NextRotation
-from workflows.keystoneservice import delivery, manifests, reasons
+from workflows.keystoneservice import manifests, reasons
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords, schedule
 from workflows.logins.condition import Reporting

@@ -8,7 +8,7 @@ from workflows.api.orders.keystoneservice import Account
 from workflows.children.state import ChildState, Phase
 from workflows.keystone.binding import UNSERVED, decide_binding
 from workflows.keystone.child import decide_child
-from workflows.keystone.revocation import revocations
+from workflows.keystone.teardown.revocation import revocations
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.identity import resource_of
 from workflows.keystoneservice.manifests import ServiceOrder

@@ -13,8 +13,9 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import LEASE
 from workflows.children.state import ChildState, Phase, as_declared
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
 from workflows.keystone.child import switch_login
+from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Act, Write, write
 from workflows.reconcile.naming import CLAIMS
 from workflows.reconcile.observed import Body, Key, Seen, mention

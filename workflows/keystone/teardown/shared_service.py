@@ -13,9 +13,10 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, korc, lookup
+from workflows.keystone import korc, lookup
 from workflows.keystone.child import detach_without_login
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
+from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Act, patch, write
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.ownership import Marks

@@ -2,8 +2,8 @@
 
 K-ORC adopts any endpoint of the service that has the child's interface and URL, and its region if it has one.
 `decide_unused` shows that there is none. A write to an existing endpoint is guarded like any other
-(`workflows.keystone.updates`). K-ORC never changes a region, so an endpoint that an administrator has moved to another
-region stays there.
+(`workflows.keystone.provision.updates`). K-ORC never changes a region, so an endpoint that an administrator has moved
+to another region stays there.
 """
 
 from __future__ import annotations
@@ -15,11 +15,12 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, foreign_or_deleting
-from workflows.keystone import adoption, korc, lookup, updates
+from workflows.keystone import korc, lookup
 from workflows.keystone.child import decide_child, unlatch
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.manifests import with_enabled
-from workflows.keystone.probing import Probed, Wording, repeat_if_stale
+from workflows.keystone.provision import adoption, updates
+from workflows.keystone.provision.probing import Probed, Wording, repeat_if_stale
 from workflows.reconcile.decision import Act, Write
 from workflows.reconcile.observed import Body, Seen, reference_to
 from workflows.reconcile.ownership import includes

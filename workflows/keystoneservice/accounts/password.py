@@ -15,9 +15,11 @@ from workflows.api.meta import is_true
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.children.state import blocking
 from workflows.delivery.external_secrets import preflight, ready_detail
-from workflows.keystoneservice import delivery, reasons, rotation
+from workflows.keystoneservice import reasons
+from workflows.keystoneservice.accounts import rotation
+from workflows.keystoneservice.accounts.roles import decide_roles
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.keystoneservice.roles import decide_roles
 from workflows.logins import passwords
 from workflows.logins.schedule import RotationCause, rotation_cause
 from workflows.reconcile.decision import Decision, Write, annotate

@@ -19,17 +19,7 @@ from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_GROUP, KORC_KE
 from workflows.api.meta import find
 from workflows.children.controller import Controller, Pending, Sweep
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import (
-    adoption,
-    inherited_role,
-    korc,
-    legacy,
-    lookup,
-    projects,
-    revocation,
-    shared_service,
-    waking,
-)
+from workflows.keystone import korc, legacy, lookup, projects, waking
 from workflows.keystone.child import (
     check_has_finalizer,
     detach,
@@ -37,7 +27,9 @@ from workflows.keystone.child import (
     drop_restored_finalizers,
     switch_login,
 )
-from workflows.keystone.probing import Probed, Wording, check_name
+from workflows.keystone.provision import adoption
+from workflows.keystone.provision.probing import Probed, Wording, check_name
+from workflows.keystone.teardown import inherited_role, revocation, shared_service
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.ownership import Marks

@@ -14,10 +14,11 @@ from dataclasses import replace
 
 from workflows.api.child import Child
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, korc, lookup, probing
+from workflows.keystone import korc, lookup
 from workflows.keystone.child import state_of, unlatch
 from workflows.keystone.manifests import with_enabled
-from workflows.keystone.probing import Probed
+from workflows.keystone.provision import adoption, probing
+from workflows.keystone.provision.probing import Probed
 from workflows.reconcile.decision import Act, patch, write
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
 

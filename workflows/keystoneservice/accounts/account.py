@@ -15,14 +15,17 @@ from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
-from workflows.keystone import adoption, korc, probing, provisioning
+from workflows.keystone import korc
 from workflows.keystone.child import blocked, decide_child, reasons_by_phase
-from workflows.keystone.revocation import LOGIN
-from workflows.keystoneservice import delivery, identity, manifests, reasons, rotation, unserved
+from workflows.keystone.provision import adoption, probing, provisioning
+from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystoneservice import identity, manifests, reasons, unserved
+from workflows.keystoneservice.accounts import rotation
+from workflows.keystoneservice.accounts.password import WantedPassword, wanted_password
+from workflows.keystoneservice.accounts.roles import decide_roles
 from workflows.keystoneservice.blocks import ACCOUNT_CONDITION
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.keystoneservice.password import WantedPassword, wanted_password
-from workflows.keystoneservice.roles import decide_roles
 from workflows.logins import login, passwords
 from workflows.logins.schedule import RotationCause
 from workflows.reconcile import unknown

@@ -38,7 +38,7 @@ from workflows.api.kinds import (
 )
 from workflows.children.removal import SWEPT_WITH
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
 from workflows.keystone.child import decide_spec, switch_login
 from workflows.keystone.lookup import (
     BY_FILTER,
@@ -56,6 +56,7 @@ from workflows.keystone.lookup import (
     proof_for,
     prove,
 )
+from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Key, Seen, reference, reference_to
 from workflows.reconcile.ownership import Marks

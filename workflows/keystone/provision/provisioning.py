@@ -1,14 +1,14 @@
 """Decides on a managed child for which K-ORC could adopt an existing resource: probe, claim, then create.
 
-A child is created so that K-ORC cannot adopt anything for it (`workflows.keystone.adoption`). The probe reports a
-collision before anything is created.
+A child is created so that K-ORC cannot adopt anything for it (`workflows.keystone.provision.adoption`). The probe
+reports a collision before anything is created.
 
 A child outlives an order whose finalizer was removed. The next order of that name may ask for another resource, so a
 child is never edited into another identity: that would skip the probe and the claim.
 
 A change of an existing child's spec wakes K-ORC, and so does an unlatch. `_check_wake_up` precedes each such write.
-Like every check here, it returns the state that stands in the way, or None. `workflows.keystone.updates` has its
-checks for a child with an id.
+Like every check here, it returns the state that stands in the way, or None. `workflows.keystone.provision.updates` has
+its checks for a child with an id.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from dataclasses import replace
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE
 from workflows.children.state import ChildState, Phase, as_declared
-from workflows.keystone import adoption, korc, legacy, probing, updates, waking
+from workflows.keystone import korc, legacy, waking
 from workflows.keystone.child import (
     abandon,
     awaits_deletion,
@@ -29,7 +29,8 @@ from workflows.keystone.child import (
     state_of,
     unlatch,
 )
-from workflows.keystone.probing import Probed
+from workflows.keystone.provision import adoption, probing, updates
+from workflows.keystone.provision.probing import Probed
 from workflows.reconcile.decision import Act, annotate, write
 from workflows.reconcile.naming import LONGEST_PROJECT_NAME, keystone_name_key
 from workflows.reconcile.observed import Body, Seen, mention

@@ -24,10 +24,12 @@ from workflows.api.orders.keystoneservice import Endpoint
 from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, blocking, writes_of
-from workflows.keystone import adoption, endpoints, korc, lookup
+from workflows.keystone import korc, lookup
 from workflows.keystone.child import blocked, decide_child, detach_without_login
 from workflows.keystone.manifests import imported, managed
-from workflows.keystone.probing import Probed, Wording
+from workflows.keystone.provision import adoption
+from workflows.keystone.provision.probing import Probed, Wording
+from workflows.keystone.services import endpoints
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body, Seen, mention

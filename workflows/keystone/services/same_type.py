@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from workflows.api.child import Child
-from workflows.keystone import adoption, korc
+from workflows.keystone import korc
 from workflows.keystone.lookup import PROBE
+from workflows.keystone.provision import adoption
 from workflows.reconcile.observed import mention, reference_to
 
 _MOST = 3

@@ -13,7 +13,8 @@ from workflows.api.meta import Model, is_true
 from workflows.children.state import Phase, as_declared, foreign_or_deleting
 from workflows.delivery.external_secrets import ready_detail, source_deleted
 from workflows.delivery.secret import describe_foreign, is_another_orders
-from workflows.keystoneservice import delivery, legacy, reasons
+from workflows.keystoneservice import legacy, reasons
+from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import formats
 from workflows.reconcile.decision import Act, Decision, Write, annotate, write

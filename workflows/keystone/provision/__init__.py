@@ -1,0 +1,1 @@
+"""Creates and changes a managed child without taking over a foreign resource."""

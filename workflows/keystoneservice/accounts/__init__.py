@@ -1,0 +1,1 @@
+"""The account block: its project, user, password and roles."""

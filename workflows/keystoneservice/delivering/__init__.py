@@ -1,0 +1,1 @@
+"""Delivers an account's login through OpenBao."""
