@@ -45,7 +45,7 @@ async def end_users(ctx: StepContext, *, drops_vhost: bool) -> Removing:
             return recreating
         return removal.decide_users(topology, (), answers, seen)
 
-    return await _remove(ctx, decide, until_disconnected=True)
+    return await _remove(ctx, decide, needs_all_replicas=True)
 
 
 @implements(kind.REMOVE_VHOST)
@@ -75,7 +75,7 @@ def _drops_vhost(ctx: StepContext) -> bool:
     return RabbitMQVhostSpec.model_validate(ctx.inputs.order.spec).deletion_policy == "Delete"
 
 
-async def _remove(ctx: StepContext, decide: _Decide, *, until_disconnected: bool = False) -> Removing:
+async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool = False) -> Removing:
     """Runs one stage of the removal with the broker's answers, and waits while the broker does not answer.
 
     The broker is asked even if the order has no child and no status, because both can be lost. If the plane or the
@@ -112,7 +112,7 @@ async def _remove(ctx: StepContext, decide: _Decide, *, until_disconnected: bool
             removing = decide(topology, answers, seen)
             # Without a vhost there is no connection, and a vhost that no order has made has had no user of an order.
             had_users = TAG in (answers.tags or ()) or (has_trace and answers.tags is not None)
-            if until_disconnected and had_users and not removing.left:
+            if needs_all_replicas and had_users and not removing.left:
                 return replace(removing, left=removal.describe_unclosed(rabbit.bus))
             return removing
 
