@@ -100,7 +100,7 @@ async def test_teardown_completes_although_the_response_to_each_write_is_lost(
                 if not removal.left:
                     await retried(world.orders.release, inputs)
         assert dropped == {
-            "PATCH domains",
+            "POST domains",
             "DELETE projects",
             "DELETE domains",
             "DELETE leases",

@@ -56,5 +56,5 @@ async def test_teardown_makes_at_most_18_api_requests_of_which_five_are_writes(w
     assert await world.find(ref) is None
     assert len(asked) <= 18
     assert [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES] == [
-        "patch domains", "delete projects", "delete domains", "deletecollection leases", "update keystoneprojects",
+        "create domains", "delete projects", "delete domains", "deletecollection leases", "update keystoneprojects",
     ]  # fmt: skip

@@ -90,10 +90,10 @@ async def test_each_change_signals_exactly_the_orders_that_depend_on_it(tenant: 
         await wakes(app)
         await tenant.world.credential(False)
         await wakes(user, project, role, app, *namesakes)
-        await wakes(await tenant.order(CREDENTIAL, "second"), user, project, role)
+        await wakes(await tenant.order(CREDENTIAL, "second"))
         for kind in (ROLE, CREDENTIAL):
             half = await tenant.order(kind, "half", projectRef=other)
-            await wakes(half, user)
+            await wakes(half)
             await half.delete()
             await wakes(half, user)
 

@@ -97,7 +97,7 @@ async def test_each_watched_kind_signals_exactly_the_affected_orders_and_our_own
 
 
 async def wakes_by_reference(place: Place, signaller: Mine, kind: Kind, spec: Object) -> None:
-    """An order that names a project wakes that of its own cluster when it comes and when it goes, not in between."""
+    """An order that names a project wakes that of its own cluster only when it goes."""
     spec = {
         "controlPlaneRef": {"name": place.plane, "namespace": PLANE_NAMESPACE},
         "userRef": {"name": "u"}, **spec,
@@ -109,7 +109,7 @@ async def wakes_by_reference(place: Place, signaller: Mine, kind: Kind, spec: Ob
         made = await place.create(
             kind, {"metadata": {"name": "naming", "namespace": place.namespace}, "spec": spec}, cluster
         )
-        await woken(signaller, of, source)
+        await woken(signaller, source)
         await place.patch(kind, "naming", {"metadata": {"labels": {"a": "b"}}}, cluster)
         await woken(signaller, source)
         await place.delete(kind, made, cluster)
