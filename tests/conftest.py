@@ -43,6 +43,8 @@ def pytest_collection_modifyitems(items):
         item.add_marker(folder)
         if beyond := SERVERS.intersection(item.fixturenames) - ALLOWED[folder]:
             raise pytest.UsageError(f"{item.nodeid} needs {', '.join(beyond)}: it does not belong in tests/{folder}")
+    long_files = {item.path for item in items if item.get_closest_marker("long")}
+    items.sort(key=lambda item: item.path not in long_files)
     # Modules and tests live until the end, so the garbage collector need not visit them again.
     gc.collect()
     gc.freeze()

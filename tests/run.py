@@ -1,7 +1,7 @@
 """`make check`, `make test` and `make test-all`: the static checks, then phases of tests, one after another.
 
-A phase runs at most two pytest processes. Its stacks start empty and are stopped when it ends, so the machine never
-carries more than two. Only the phases beyond `make test` repeat a failed test, once, and each such test is named.
+A phase runs at most three pytest processes. Its stacks start empty and are stopped when it ends, so the machine never
+carries more than three. Only the phases beyond `make test` repeat a failed test, once, and each such test is named.
 """
 
 from __future__ import annotations
@@ -59,10 +59,9 @@ QUICK = (
     Phase("life-cycles", ("e2e/lifecycle",), processes=1),
 )
 REST = (
-    Phase("api", ("api",), processes=2, repeats=True),
-    Phase("whole-stack", ("e2e",), processes=2, repeats=True),
-    Phase("outages", ("e2e/outages",), processes=2, repeats=True),
-    Phase("bare-stack", ("e2e/bare",), processes=1, repeats=True),
+    Phase("api", ("api",), processes=3, repeats=True),
+    Phase("whole-stack", ("e2e",), processes=3, repeats=True),
+    Phase("outages", ("e2e/bare", "e2e/outages"), processes=3, repeats=True),
     Phase("chaos", ("e2e/chaos",), processes=1),
     Phase("audit", ("e2e/audit",), processes=1),
 )
@@ -129,7 +128,7 @@ async def run_pytest(phase: Phase, *arguments: str) -> Results:
 async def run_phase(phase: Phase) -> Results:
     await asyncio.gather(*(stack.down(name, forget=True) for name in instances(phase.instance)))
     if phase.processes > 1:
-        first = await run_pytest(phase, "-n", str(phase.processes), "--dist", "loadfile")
+        first = await run_pytest(phase, "-n", str(phase.processes), "--dist", "loadfile", "--no-loadscope-reorder")
     else:
         first = await run_pytest(phase, "-v", "--no-header")  # a line for each file
     if not (first.failed and phase.repeats):

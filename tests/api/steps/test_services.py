@@ -377,6 +377,7 @@ async def killed_at(registered: Registered, ref: OrderRef, at: int, moment: str)
     return False
 
 
+@pytest.mark.long
 @pytest.mark.row("A11", "S14")
 @pytest.mark.parametrize("moment", ["before", "after"])
 async def test_worker_killed_at_any_write_loses_and_duplicates_nothing(

@@ -8,7 +8,7 @@ from tests.support.upgrades.installing import CHECKOUT, PREVIOUS, installed
 from tests.support.upgrades.new_fields import new_fields
 from tests.support.upgrades.proof import installation
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 
 
 async def test_orders_are_served_unchanged_after_an_upgrade_and_after_a_rollback(real_stack, tmp_path):
