@@ -13,7 +13,8 @@ import pytest
 from tests.support.stack.korc_sites import Site, fake_site, real_site
 from tests.support.stack.stage import Object, unique
 
-pytestmark = pytest.mark.timeout(600)
+# The result changes only with the fake or with K-ORC, and not with the product.
+pytestmark = [pytest.mark.prove, pytest.mark.timeout(600)]
 
 UNKNOWN_ID = "0123456789abcdef0123456789abcdef"
 URL = "https://one.example.org"
