@@ -1,7 +1,8 @@
 """Copies of served orders with their children, claims and status, written straight into etcd.
 
 Creating an object through the API takes two requests, each with validation. A copy gets other names, uids and digests,
-so that the product finds nothing to change in it. It keeps the original's Keystone ids and SQL user.
+so that the product finds nothing to change in it. It keeps the original's SQL user and Keystone ids, except that of its
+role, because a grant can have only one order.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ import aiohttp
 from activities.clients.kube.cluster import Object
 from deploy.local.part import Stack
 from workflows.mariadbdatabase.manifests import schema_label
+from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -54,10 +56,12 @@ class Original:
                     new, authority = self.renamed(old.decode(), stem).encode(), b64decode(data.get("cacert", ""))
                     before, after = (hashlib.sha256(each + authority).hexdigest() for each in (old, new))
                     text = text.replace(f'"{encoded}"', f'"{b64encode(new).decode()}"').replace(before, after)
+        for order in (live for live in self.objects if live["kind"] == "KeystoneRoleAssignment"):
+            text = _with_another_role(text, order["status"], stem)
         copies: list[Object] = json.loads(text)
         for live in copies:
             del live["metadata"]["resourceVersion"]
-            if live["kind"] == "Lease":
+            if live["kind"] == "Lease" and live["metadata"]["labels"].get(CLAIMS) != GRANT:
                 live["metadata"]["name"] += f"-{stem}"
             elif live["kind"] == "Database":
                 live["metadata"]["labels"] |= schema_label(live["spec"]["name"])
@@ -70,6 +74,16 @@ class Original:
                 for _, objects in groupby(self.copy(stem), key=lambda live: live["kind"] in REGISTRY.resources):
                     async with etcd.post("/v3/kv/txn", json={"success": [_put(live) for live in objects]}) as answer:
                         await answer.read()
+
+
+def _with_another_role(text: str, status: Object, stem: str) -> str:
+    """Replaces the id of the assignment's role, and the name of the Lease that claims its grant."""
+    roles = (status["roleID"], uuid.uuid5(uuid.NAMESPACE_OID, status["roleID"] + stem).hex)
+    old, new = (
+        claim_name("", "RoleAssignment", status["projectID"], f"{status['userID']}/{role}", exact=True)
+        for role in roles
+    )
+    return text.replace(old, new).replace(*roles)
 
 
 def _put(live: Object) -> Object:
