@@ -60,7 +60,7 @@ QUICK = (
 )
 REST = (
     Phase("api", ("api",), processes=3, repeats=True),
-    Phase("whole-stack", ("e2e",), processes=3, repeats=True),
+    Phase("whole-stack", ("e2e",), processes=2, repeats=True),
     Phase("outages", ("e2e/bare", "e2e/outages"), processes=3, repeats=True),
     Phase("chaos", ("e2e/chaos",), processes=1),
     Phase("audit", ("e2e/audit",), processes=1),
