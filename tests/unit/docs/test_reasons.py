@@ -41,7 +41,7 @@ Reasons = set[tuple[str, str, str]]
 
 def sources(kind: str) -> Iterator[ast.Module]:
     """The modules that are about one kind, with every node's parent on it."""
-    for file in sorted([*(ROOT / "workflows" / kind).glob("*.py"), *(ROOT / "activities" / "kinds").rglob("*.py")]):
+    for file in sorted([*(ROOT / "workflows" / kind).rglob("*.py"), *(ROOT / "activities" / "kinds").rglob("*.py")]):
         tree = ast.parse(file.read_text())
         imported = {node.module or "" for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
         if file.is_relative_to(ROOT / "activities") and not any(f"workflows.{kind}" in module for module in imported):
