@@ -1,7 +1,7 @@
 """The work queue: at most one waiting signal per order, kept until Temporal accepts it.
 
-An order's first event is signalled at once. Events that follow shortly are folded into one signal, which loses nothing
-because signals carry no data. An event that arrives while a signal is in flight causes another signal.
+As a rule, an order's first event is signalled at once. Events that follow shortly are folded into one signal, which
+loses nothing because signals carry no data. An event that arrives while a signal is in flight causes another signal.
 
 Events of children are folded for longer, because a step that has just written a child watches it itself. For the same
 reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready

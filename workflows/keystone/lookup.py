@@ -5,10 +5,12 @@ recorded role on a served plane, otherwise the plane's domain.
 
 K-ORC takes a failed list for an empty one, and any 404 for a missing resource, although a gateway without a route sends
 one too. So only an import that resolves shows that Keystone works. `look_up` has the one rule that follows from this: a
-resource is gone if its probe is empty, and a proof that is made afterwards resolves at once.
+resource is gone if its probe is empty, and a proof that is made afterwards resolves within `TRUST`.
 
-An outage could still end between the two. So a proof also comes first wherever that would have lasting effects: before
+An outage could still end between the two. So callers also make a proof first wherever a wrong result would last: before
 a deletion, and before a resync or a lockout records that a resource is gone.
+
+The probe before a creation (`provision.probing`) needs no proof, because the child cannot adopt a foreign resource.
 """
 
 from __future__ import annotations
@@ -91,7 +93,7 @@ class Gone:
 
 @dataclass(frozen=True)
 class Found:
-    """Keystone has the resource. The probe's status may have only its id, and nothing if several resources match."""
+    """Keystone has the resource. The probe's status may have only the id. If several resources match, it has no id."""
 
     probe: Child
 

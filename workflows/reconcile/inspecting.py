@@ -13,16 +13,17 @@ from workflows.reconcile.verdict import Outcome, Verdict
 
 
 class InspectionState(Model):
-    """Where an order's inspections stand. One inspection may take several runs of its activity.
+    """The state of an order's inspections. One inspection may take several runs of its activity.
 
-    The findings are stored on the children, so they outlast a loss of this state.
+    The findings are stored on the children, so they outlast a loss of this state. In stored histories, the fields that
+    hold this state are named `question`.
 
     wanted         a resync has arrived since the last inspection began
     id             identifies the open inspection; empty if there is none
     asked_at       when the last inspection began
     failure        why the last inspection failed
     failing_since  since when inspections have failed
-    refused        the failure was a refused login, which only a resync tries again
+    refused        the failure was a refused login, which is tried again only at a resync or after a gate's refusal
     """
 
     wanted: bool = False
