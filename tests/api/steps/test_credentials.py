@@ -205,8 +205,9 @@ async def test_stray_children_are_deleted_unless_they_are_foreign(
     await app["secret-v9"].create({})
     unprefixed = Child(app, SECRET, "secret-v7")
     kept = [await app["secret-v1"].create({}, labels={}), await unprefixed.create({})]
-    await app.reconcile()
-    await tenant.respond(CREDENTIAL)
+    for _ in ("probe", "proof"):  # the proof is made only after the probe has found nothing
+        await app.reconcile()
+        await tenant.respond(CREDENTIAL)
     with tenant.refusing("DELETE applicationcredentials"):
         await app.fails("CredentialError", "deleting stray credential generation")
     await app.converge()
