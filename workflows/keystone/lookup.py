@@ -184,7 +184,7 @@ def is_given_up(probe: Child, now: datetime) -> bool:
 
 
 def _check_objects(lookup: Lookup, seen: Seen) -> Asking | None:
-    """Handles the imports that are foreign, stuck or outdated. Returns None if there is none."""
+    """Handles an import that is foreign, stuck or outdated. Returns None if all imports are usable."""
     for body in filter(None, (*lookup.probes, lookup.proof)):
         live = seen.of(body)
         if live is None:

@@ -19,7 +19,7 @@ class InspectionState(Model):
     hold this state are named `question`.
 
     wanted         a resync has arrived since the last inspection began
-    id             identifies the open inspection; empty if there is none
+    id             identifies the open inspection; empty between inspections
     asked_at       when the last inspection began
     failure        why the last inspection failed
     failing_since  since when inspections have failed

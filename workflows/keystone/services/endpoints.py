@@ -100,7 +100,7 @@ def could_adopt(wanted: Body, seen: Seen) -> bool:
 
 
 def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Seen) -> ChildState:
-    """Looks for foreign endpoints with these interfaces and URLs. The state is READY if there is none."""
+    """Looks for foreign endpoints with these interfaces and URLs. The state is READY if Keystone has none."""
     if not wanted:
         return ChildState(phase=Phase.READY)
     own_ids = {child.status.id for child in managed_endpoints(children, seen) if child.status.id}
