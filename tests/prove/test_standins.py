@@ -161,6 +161,25 @@ async def test_user_in_use_cannot_be_deleted_until_its_assignment_is_gone(place:
     await place.gone(f"projects.{KORC}", "p")
 
 
+async def test_import_does_not_delay_the_deletion_of_its_role_user_and_project(place: Place) -> None:
+    """The managed assignment has left its finalizer on all three, so the stand-in has to release them."""
+    await scenery(place, place.namespace)
+    made = await place.wait(f"roleassignments.{KORC}", "ra", "Available")
+    search = {"import": {"filter": made["spec"]["resource"]}}
+    await place.apply(place.korc("RoleAssignment", "search", managementPolicy="unmanaged", **search))
+    await place.wait(f"roleassignments.{KORC}", "search", "Available")
+    await place.delete(f"roleassignments.{KORC}", "ra")
+    await place.gone(f"roleassignments.{KORC}", "ra")
+
+    for resource, name in (("roles", "r"), ("users", "u"), ("projects", "p")):
+        used = await place.get(f"{resource}.{KORC}", name)
+        assert used is not None
+        assert GUARD in used["metadata"]["finalizers"]
+        await place.delete(f"{resource}.{KORC}", name)
+        await place.gone(f"{resource}.{KORC}", name)
+    assert await place.get(f"roleassignments.{KORC}", "search") is not None
+
+
 async def assigned(place: Place, user: str) -> int:
     async with KeystoneAPI(place.stack) as keystone:
         return len(await keystone.assignments(user=user))

@@ -1,5 +1,6 @@
 # K-ORC's RoleAssignment, which the K-ORC of the local stack (2.6.0) does not serve yet; a stand-in over the real Keystone fulfils it.
-# Shape and rules as in the K-ORC release that has the kind. Where such a release runs, use its own CRD.
+# Shape and rules as in K-ORC's commit c22784ca, which words the refusal of a changed resource differently.
+# Where a K-ORC with this kind runs, use its own CRD.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -20,7 +21,6 @@ spec:
       subresources:
         status: {}
       additionalPrinterColumns:
-        - {name: ID, type: string, jsonPath: .status.id, description: Resource ID}
         - {name: Available, type: string, jsonPath: ".status.conditions[?(@.type=='Available')].status"}
         - {name: Message, type: string, jsonPath: ".status.conditions[?(@.type=='Progressing')].message"}
       schema:
@@ -78,16 +78,10 @@ spec:
                   description: How often the assignment is compared with Keystone again.
                   type: string
                 import:
-                  description: What an unmanaged object looks for. By id or by filter.
+                  description: What an unmanaged object looks for.
                   type: object
                   minProperties: 1
-                  maxProperties: 1
                   properties:
-                    id:
-                      description: Id of the resource.
-                      type: string
-                      format: uuid
-                      maxLength: 36
                     filter:
                       description: Properties that the resource has.
                       type: object
@@ -167,7 +161,7 @@ spec:
                 - rule: "!has(self.managedOptions) || self.managementPolicy == 'managed'"
                   message: managedOptions may only be provided when policy is managed
             status:
-              description: What the controller reports. There is no id for an assignment in Keystone; the field stays empty.
+              description: What the controller reports. It has no id, because Keystone gives an assignment none.
               type: object
               properties:
                 conditions:
@@ -216,10 +210,6 @@ spec:
                   description: When the assignment was last compared with Keystone.
                   type: string
                   format: date-time
-                id:
-                  description: Always empty.
-                  type: string
-                  maxLength: 1024
                 resource:
                   description: The assignment as Keystone has it.
                   type: object

@@ -6,8 +6,14 @@ It does what K-ORC's main branch does (`internal/controllers`), its mistakes inc
   that was to be removed may stay.
 - A list also matches an inherited grant, which is then adopted, and cannot be deleted.
 - The pause after an error doubles up to 1,000 s. After a terminal error only an event causes another attempt.
+- Only the login's Secret and the references of `spec.resource` are guarded against deletion. The references get the
+  finalizer before a grant is created, and not when it is adopted. An import's role, actor and scope can go at any time.
 
-The only difference is that there is no `status.lastSyncTime`.
+It differs from K-ORC's commit c22784ca in these points:
+
+- It ignores `spec.resyncPeriod`, and writes no `status.lastSyncTime`.
+- A Secret wakes its assignments only when it gets new data. In K-ORC, every event of the Secret does.
+- An Available dependency also wakes them when its id changes.
 """
 
 from __future__ import annotations
@@ -204,7 +210,7 @@ async def _listed(cloud: Cloud, ids: Object, if_several: tuple[str, str]) -> Obj
 
 
 async def _cloud(seen: Object) -> Cloud:
-    """The client for the assignment's credentials, which are guarded like everything else it uses."""
+    """The client for the assignment's credentials, whose Secret is guarded for an import too."""
     ref, namespace = seen["spec"]["cloudCredentialsRef"], seen["metadata"]["namespace"]
     secret = used.get(("Secret", namespace, ref["secretName"]))
     if secret is None:
@@ -304,7 +310,7 @@ queue = Rings(reconcile)
 
 
 async def release(key: Key) -> float | None:
-    """Removes the finalizer from a deleted dependency (kind/namespace, name) once no assignment uses it.
+    """Removes the finalizer from a deleted dependency (kind/namespace, name) once no assignment guards it.
 
     Like K-ORC, it decides from its cache. One list checks that the cache is complete, because after a restart a
     dependency's event can arrive before those of its assignments.
@@ -317,7 +323,7 @@ async def release(key: Key) -> float | None:
         if any((namespace, each["metadata"]["name"]) not in known for each in await cluster.items(RESOURCE, namespace)):
             return 0.2
         synced.add(namespace)
-    if not any(other == namespace and (kind, name) in _uses(seen) for (other, _), seen in known.items()):
+    if not any(other == namespace and _is_guarding(seen, there) for (other, _), seen in known.items()):
         await cluster.apply(KINDS[kind], there, MANAGER, {})
     return GONE
 
@@ -361,6 +367,16 @@ async def used_moved(body: kopf.Body, type: str | None, **_: Any) -> None:
 def _usable(there: Object) -> object:
     """The value that an assignment waits for: a Secret's data, or the id of an Available object."""
     return there.get("data") if there["kind"] == "Secret" else _ready_id(there)
+
+
+def _is_guarding(seen: Object, dependency: Object) -> bool:
+    """True if the assignment delays the deletion of this object in its namespace."""
+    kind, meta = dependency["kind"], dependency["metadata"]
+    if kind != "Secret" and "resource" not in seen["spec"]:
+        return False  # an import guards only its login
+    if any(owner["uid"] == meta["uid"] for owner in seen["metadata"].get("ownerReferences", [])):
+        return False  # the garbage collector deletes the assignment only after its owner
+    return (kind, meta["name"]) in _uses(seen)
 
 
 def _uses(seen: Object) -> Iterator[tuple[str, str]]:

@@ -19,7 +19,8 @@ create:
   - {case: unmanaged with a resource, set: {spec.managementPolicy: unmanaged, spec.import: {filter: {roleRef: r}}}, refused: resource may not be specified when policy is unmanaged, field: spec}
   - {case: unmanaged without an import, unset: [spec.resource], set: {spec.managementPolicy: unmanaged}, refused: import must be specified when policy is unmanaged, field: spec}
   - {case: unmanaged with options of a managed one, unset: [spec.resource], set: {spec.managementPolicy: unmanaged, spec.import: {filter: {roleRef: r}}, spec.managedOptions: {}}, refused: managedOptions may only be provided when policy is managed, field: spec}
-  - {case: an import by both, unset: [spec.resource], set: {spec.managementPolicy: unmanaged, spec.import: {id: 6ba7b810-9dad-11d1-80b4-00c04fd430c8, filter: {roleRef: r}}}, refused: must have at most 1 item, field: spec.import}
+  - {case: an import with an id beside its filter, unset: [spec.resource], set: {spec.managementPolicy: unmanaged, spec.import: {id: 6ba7b810-9dad-11d1-80b4-00c04fd430c8, filter: {roleRef: r}}}, admitted: true, reads: {spec.import.id: null}}
+  - {case: an import by an id alone, unset: [spec.resource], set: {spec.managementPolicy: unmanaged, spec.import: {id: 6ba7b810-9dad-11d1-80b4-00c04fd430c8}}, refused: should have at least 1 properties, field: spec.import}
   - {case: an import by nothing, unset: [spec.resource], set: {spec.managementPolicy: unmanaged, spec.import: {}}, refused: should have at least 1 properties, field: spec.import}
   - {case: no actor, unset: [spec.resource.userRef], refused: exactly one of userRef or groupRef is required, field: spec.resource}
   - {case: two actors, set: {spec.resource.groupRef: g}, refused: exactly one of userRef or groupRef is required, field: spec.resource}

@@ -47,6 +47,9 @@ RULES = {
     "K-ORC internal/controllers/group/actuator.go": ("a group is listed by name and domain, once that is Available",),
     "K-ORC internal/controllers/service/actuator.go": ("a service is listed by name and type",),
     "K-ORC internal/controllers/roleassignment/actuator.go": ("a role that is bound has no id, only what it joins",),
+    "K-ORC internal/controllers/roleassignment/controller.go": (
+        "an import does not delay the deletion of its role, user, group or project",
+    ),
     "K-ORC internal/controllers/applicationcredential/actuator.go": (
         "a credential is listed by name, user and description",
     ),
