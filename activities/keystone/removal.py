@@ -15,7 +15,7 @@ from workflows.keystone import legacy, projects
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, decide_consumers
 from workflows.keystone.teardown.removal import KORC
-from workflows.keystone.teardown.revocation import revocations
+from workflows.keystone.teardown.revocation import revocations, substitutes
 from workflows.reconcile.naming import CLAIMS, claim_name, keystone_name_key
 
 _CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
@@ -67,10 +67,12 @@ async def read_importers(ctx: StepContext, projection: Projection) -> None:
 async def read_joined(ctx: StepContext, projection: Projection) -> None:
     """Reads the role, user, group and project of each role assignment that is being revoked.
 
-    A probe for the assignment refers to these objects, and works only while they exist.
+    A probe for the assignment refers to these objects, and works only while they exist. So the substitute for a
+    missing role or group is read too.
     """
     for revoking in revocations(ctx.marks, projection.seen):
         await projection.get_missing(*revoking.joined)
+        await projection.get_missing(*substitutes(revoking, {}, projection.seen).values())
 
 
 async def read_shared_user(ctx: StepContext, projection: Projection) -> None:

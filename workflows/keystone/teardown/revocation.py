@@ -8,7 +8,9 @@ then releases the object, and the access stays. So the deletion of a role assign
 3. If it is found, a child that can only adopt it is created and deleted, and the lookup is repeated.
 
 A project may outlive its K-ORC object, because it is retained or was only imported. So if the probe for a role cannot
-use that object, the revocation imports the project by its id.
+use that object, the revocation imports the project by its id. It does the same for the role or the group if the order's
+import of it has been deleted, which K-ORC does not delay for a probe. K-ORC cannot import an LDAP group by its id, so
+the missing import of such a group counts as the end of the access.
 
 K-ORC deletes a credential with the user's own login. The plane's admin takes its place if that login is refused, is
 withdrawn, or has never made the credential. That is not the default, because K-ORC then searches all users. Keystone
@@ -19,6 +21,7 @@ time that `workflows.logins.login` offers it.
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -71,7 +74,12 @@ REVOKES = "c5c3.io/revokes"
 """Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
 _ON_PROJECT = "c5c3.io/revokes-on-project"
 """Annotation of that probe: the id of the project, if the role is on the project of another order."""
+_OF_GROUP = "c5c3.io/revokes-of-group"
+"""Annotation of that probe: the id of the group, if the role is a group's."""
 
+_IMPORTABLE_ID = re.compile("[0-9a-f]{32}")
+_SUBSTITUTES = {"roleRef": (KORC_ROLE, "-role-probe"), "groupRef": (KORC_KEYSTONE_GROUP, "-group-probe")}
+"""Kind and suffix of the import that stands in for a deleted import of the order, by the field that refers to it."""
 _PROJECT = "-project-probe"
 """Suffix of the import that stands in for the object of another order's project."""
 _ADOPTER = "-adopter-probe"
@@ -186,15 +194,17 @@ def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
         filter_["name"] = adoption.name_of(child)
     probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
     is_on_other_project = not filter_.get("projectRef", marks.prefix).startswith(marks.prefix)
-    if child.kind == KORC_ROLE_ASSIGNMENT and is_on_other_project:
-        live = seen.of(probe)
-        recorded = live.metadata.annotations.get(_ON_PROJECT) if live else None
-        if project_id := recorded or child.status.resource.get("projectID"):
-            probe["metadata"]["annotations"][_ON_PROJECT] = project_id
+    live = seen.of(probe)
+    recorded = live.metadata.annotations if live else {}
+    project_id = recorded.get(_ON_PROJECT) or child.status.resource.get("projectID")
+    if child.kind == KORC_ROLE_ASSIGNMENT and is_on_other_project and project_id:
+        probe["metadata"]["annotations"][_ON_PROJECT] = project_id
+    if group_id := recorded.get(_OF_GROUP) or child.status.resource.get("groupID"):
+        probe["metadata"]["annotations"][_OF_GROUP] = group_id
 
     # An existing probe keeps its id, because a failed reconciliation empties the child's status. Without any id, the
     # probe finds nothing and only serves as the record.
-    id_ = _imported_id(seen.of(probe)) or child.status.resource.get(revocable.id_field) or korc.NO_ID
+    id_ = _imported_id(live) or child.status.resource.get(revocable.id_field) or korc.NO_ID
     return importing(probe, {}, {"id": id_})
 
 
@@ -276,6 +286,7 @@ class Revocation:
     def uses(self) -> set[str]:
         """Returns the names of the children that stay until the revocation is over."""
         helpers = {self.name + suffix for suffix in (PROBE, BY_FILTER, PROOF_AFTER, _ADOPTER, _PROJECT)}
+        helpers |= {self.name + suffix for _, suffix in _SUBSTITUTES.values()}
         return helpers | _imports(self.filter)
 
     @property
@@ -352,14 +363,22 @@ def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Looku
         # It is repeated with the other probe, because a gateway's 404 reads like a deleted project.
         probes.append(project)
         filter_["projectRef"] = project["metadata"]["name"]
+    for field, substitute in substitutes(revocation, login, seen).items():
+        probes.append(substitute)
+        filter_[field] = substitute["metadata"]["name"]
     probes.append(importing(revocation.child(BY_FILTER), login, {"filter": filter_}))
     knows_project = project is not None or _ON_PROJECT in revocation.probe.metadata.annotations
+
+    def is_empty(probe: Child) -> bool:
+        only_serves_search = probe.kind != revocation.kind
+        return only_serves_search or _found_nothing(probe, seen, knows_project=knows_project)
+
     return Lookup(
         probes=probes,
         proof=proof_for(revocation.name + PROOF_AFTER, revocation.kind, revocation.marks, plane, login),
         marks=revocation.marks,
         message=PROBED[revocation.kind].message,
-        is_empty=lambda probe: probe.kind == KORC_PROJECT or _found_nothing(probe, seen, knows_project=knows_project),
+        is_empty=is_empty,
     )
 
 
@@ -386,6 +405,26 @@ def _project_import(revocation: Revocation, login: Body, seen: Seen) -> dict[str
     return importing(body, login, {"id": id_}) if id_ else None
 
 
+def substitutes(revocation: Revocation, login: Body, seen: Seen) -> dict[str, Body]:
+    """Returns an import by id for the role or the group whose own import is gone, by the field of the filter."""
+    meta = revocation.probe.metadata
+    ids = {"roleRef": _imported_id(revocation.probe), "groupRef": meta.annotations.get(_OF_GROUP, "")}
+    imports: dict[str, Body] = {}
+    for field, (kind, suffix) in _SUBSTITUTES.items():
+        name = revocation.filter.get(field)
+        id_ = ids[field]
+        if name is None or id_ == korc.NO_ID or not _IMPORTABLE_ID.fullmatch(id_):
+            continue
+        own = reference(kind, meta.namespace, name)
+        is_gone = seen.has_read(own) and seen.of(own) is None
+        body = helper(kind, revocation.name + suffix, meta.namespace, revocation.marks)
+        body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
+        # A substitute stays in use, because a new import of the same name may find another resource.
+        if is_gone or seen.of(body) is not None:
+            imports[field] = importing(body, login, {"id": id_})
+    return imports
+
+
 def _found_nothing(probe: Child, seen: Seen, *, knows_project: bool) -> bool:
     """True if the probe shows that the access has ended.
 
@@ -396,7 +435,8 @@ def _found_nothing(probe: Child, seen: Seen, *, knows_project: bool) -> bool:
     if korc.pending_external(probe):
         return True
     message = korc.latest_message(probe)
-    if message.endswith(" to be created") and not (knows_project and "Project/" in message):
+    awaits_import_by_id = f"{PROBE} to be created" in message or (knows_project and "Project/" in message)
+    if message.endswith(" to be created") and not awaits_import_by_id:
         return True  # K-ORC waits for an object that the probe refers to, and which does not exist
     joined = map(seen.of, joined_by(korc.import_filter(probe), probe.metadata.namespace))
     return any(live is not None and cannot_resolve(live, seen) for live in joined)
@@ -414,7 +454,7 @@ def _will_not_resolve(child: Child) -> bool:
 
 def _lacks_domain(child: Child, seen: Seen) -> bool:
     """True for the import of a group that cannot resolve, because its domain is missing."""
-    if child.kind != KORC_KEYSTONE_GROUP or child.status.id:
+    if child.kind != KORC_KEYSTONE_GROUP or child.status.id or _imported_id(child):
         return False
     domain = seen.children.get(Key(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
     return domain is None or _will_not_resolve(domain)
