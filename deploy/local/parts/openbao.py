@@ -101,6 +101,8 @@ class OpenBao(Part):
         folder = _folder(stack)
         (folder / "data").mkdir(parents=True, exist_ok=True)
         (folder / "data").chmod(0o700)
+        # OpenBao would make this folder with mode 0600, which only root can enter.
+        audit_log(stack).parent.mkdir(exist_ok=True)
         issue(authority_pair(stack), folder / "tls", "openbao-tls", (*LOCAL_NAMES, SERVICE_NAME))
         client_pair(stack)
         text = _CONFIGURATION.format(

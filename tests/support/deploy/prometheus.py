@@ -1,9 +1,10 @@
-"""Debian's Prometheus and promtool. The server scrapes the programs and evaluates our rules every second."""
+"""Prometheus and promtool. The server scrapes the programs and evaluates our rules every second."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import shutil
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -19,7 +20,7 @@ from deploy.local.provide import debian
 from tests.support.deploy.telemetry_files import ALERTS
 from tests.support.worker.program import free_port
 
-_REMEDY = "install the Debian package prometheus (2.42 or newer), then run this again"
+_REMEDY = "put prometheus and promtool (2.42 or newer) on the PATH, then run this again"
 SHORTER = {
     "for: 1m": "for: 1s", "for: 2m": "for: 1s", "for: 3m": "for: 3s", "for: 5m": "for: 1s", "for: 15m": "for: 1s",
     "> 1800": "> 5", "[10m]": "[15s]", "[15m]": "[15s]",
@@ -28,7 +29,9 @@ SHORTER = {
 
 
 async def program(name: str) -> Path:
-    """`prometheus` or `promtool`."""
+    """`prometheus` or `promtool`, from the PATH or else from Debian's package."""
+    if found := shutil.which(name):
+        return Path(found)
     programs = ("usr/bin/prometheus", "usr/bin/promtool")
     return await debian.unpack(stack.home(), "prometheus", ("prometheus",), programs, _REMEDY) / "usr" / "bin" / name
 
