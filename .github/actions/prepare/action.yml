@@ -8,6 +8,7 @@ runs:
   using: composite
   steps:
     - uses: actions/setup-python@v6
+      id: python
       with:
         python-version: ${{ inputs.python }}
     # The stack takes its servers from conda-forge, which is quicker than building them.
@@ -20,6 +21,6 @@ runs:
         path: |
           ~/.cache/c5c3-orders/*
           !~/.cache/c5c3-orders/instances
-        key: stack-${{ inputs.python }}-${{ hashFiles('deploy/local/provide/**', 'deploy/local/programs/**', 'deploy/local/*.lock') }}
+        key: stack-${{ steps.python.outputs.python-version }}-${{ hashFiles('deploy/local/provide/**', 'deploy/local/programs/**', 'deploy/local/*.lock') }}
     - run: make .venv/ready PYTHON=python
       shell: bash

@@ -25,7 +25,8 @@ async def provide(home: Path, name: str) -> Path:
     venv = path(home, name)
     done = venv / "complete"
     async with alone(home / "venvs" / f".{name}.lock"):
-        if not done.exists():
+        # `bin/python` is a link, which dangles once an update has removed that interpreter.
+        if not (done.exists() and (venv / "bin" / "python").exists()):
             say(f"installing {name} into a virtual environment")
             await asyncio.to_thread(shutil.rmtree, venv, ignore_errors=True)
             await run(sys.executable, "-m", "venv", "--without-pip", venv, remedy="install Python's venv module")
