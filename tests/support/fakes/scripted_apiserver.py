@@ -54,7 +54,8 @@ class ScriptedApiServer:
     Lists return `objects`. `lists` and `watches` hold overrides for the next requests.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, bookmark_seconds: float) -> None:
+        self.bookmark_seconds = bookmark_seconds
         self._others: dict[str, ScriptedApiServer] = {}
         self.objects: list[Object] = []
         self.version = "100"
@@ -78,7 +79,9 @@ class ScriptedApiServer:
 
     def of(self, plural: str) -> ScriptedApiServer:
         """The same for another kind."""
-        return self if plural == KEYSTONE_PROJECT.plural else self._others.setdefault(plural, ScriptedApiServer())
+        if plural == KEYSTONE_PROJECT.plural:
+            return self
+        return self._others.setdefault(plural, ScriptedApiServer(self.bookmark_seconds))
 
     async def route(self, request: web.Request) -> web.StreamResponse:
         parts = request.path.strip("/").split("/")
@@ -142,7 +145,7 @@ async def idle(watching: Watching) -> None:
         if said > int(watching.version):
             await watching.send(type_, found)
     while True:
-        await asyncio.sleep(0.1)
+        await asyncio.sleep(watching.server.bookmark_seconds)
         await watching.send("BOOKMARK", {"metadata": {"resourceVersion": watching.server.version}})
 
 
@@ -174,9 +177,9 @@ def gone() -> Object:
 
 
 @asynccontextmanager
-async def serving() -> AsyncIterator[tuple[ScriptedApiServer, Cluster]]:
-    """The server and a client of it, as the management cluster."""
-    server = ScriptedApiServer()
+async def serving(bookmark_seconds: float = 30) -> AsyncIterator[tuple[ScriptedApiServer, Cluster]]:
+    """The server and a client of it, as the management cluster. A watch without a bookmark in time counts as silent."""
+    server = ScriptedApiServer(bookmark_seconds)
     app = web.Application()
     app.router.add_route("*", "/{path:.*}", server.route)
     runner = web.AppRunner(app, shutdown_timeout=0.1)

@@ -119,7 +119,7 @@ def test_wait_finds_the_orders_of_a_file_or_a_folder(tmp_path: Path, encoding: s
     [
         ("", "no order in the standard input"),
         ("a: b\ntoken: s3cret: [", "not valid YAML (line 2)"),
-        ("[" * 5000, "not valid YAML"),
+        ("- " * 15_000, "not valid YAML"),
         ("{apiVersion: c5c3.io/v1alpha1, kind: KeystoneUser}", "without metadata.name"),
         (MANIFESTS, "given twice"),
     ],

@@ -60,7 +60,7 @@ def registration(name: str, url: str, *, created: str = "", **data: str) -> Obje
 @asynccontextmanager
 async def rig() -> AsyncIterator[Rig]:
     """Not started, so that tests can fill the servers first."""
-    async with serving() as (server, cluster):
+    async with serving(bookmark_seconds=0.1) as (server, cluster):
         signaller = Recorder()
         yield Rig(server, Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=RATES, pace=PACE), signaller)
 
@@ -98,7 +98,7 @@ async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(ri
 @clock.virtual
 async def test_a_cluster_that_returns_from_a_long_outage_has_its_orders_signalled(rig: Rig) -> None:
     far = ref("far", cluster="edge-1")
-    async with serving() as (target, _):
+    async with serving(bookmark_seconds=0.1) as (target, _):
         rig.server.of("secrets").objects = [registration("edge-1", target.url)]
         rig.server.objects, target.objects = [ready(order("near"))], [ready(order("far"))]
         async with running(rig.engine):
@@ -112,7 +112,7 @@ async def test_a_cluster_that_returns_from_a_long_outage_has_its_orders_signalle
 
 @clock.virtual
 async def test_each_source_signals_its_orders_on_both_clusters(rig: Rig) -> None:
-    async with serving() as (target, _), running(rig.engine):
+    async with serving(bookmark_seconds=0.1) as (target, _), running(rig.engine):
         rig.server.of("secrets").objects = [registration("edge-1", target.url)]
         target.objects = [ready(order("far"))]
         await rig.server.of("secrets").say("ADDED", registration("edge-1", target.url))
@@ -131,7 +131,7 @@ async def test_bad_cluster_registration_affects_no_other_and_is_reread_when_corr
     rig: Rig, caplog: pytest.LogCaptureFixture
 ) -> None:
     secrets = rig.server.of("secrets")
-    async with serving() as (target, _), serving() as (other, _):
+    async with serving(bookmark_seconds=0.1) as (target, _), serving(bookmark_seconds=0.1) as (other, _):
         plugin = registration("bad", "http://x")
         plugin["data"]["kubeconfig"] = base64.b64encode(
             json.dumps({"users": [{"name": "x", "user": {"exec": {"command": "rm"}}}]}).encode()
@@ -181,7 +181,7 @@ async def test_a_registration_that_is_replaced_while_it_is_read_is_read_again(
 @clock.virtual
 async def test_a_cluster_that_is_removed_is_left_alone_and_others_go_on(rig: Rig) -> None:
     secrets = rig.server.of("secrets")
-    async with serving() as (target, _):
+    async with serving(bookmark_seconds=0.1) as (target, _):
         secrets.objects = [registration("edge-1", target.url)]
         target.objects = [order("far")]
         async with running(rig.engine):
@@ -204,7 +204,7 @@ async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registr
 ) -> None:
     """Whichever is listed first. When the older one is gone, the other one serves the same orders."""
     secrets, old, new = rig.server.of("secrets"), ref("far", cluster="edge-1"), ref("far", cluster="another")
-    async with serving() as (target, _):
+    async with serving(bookmark_seconds=0.1) as (target, _):
         target.objects = [ready(order("far"))]
         first = registration("edge-1", target.url, created="2026-01-01T00:00:00Z")
         second = registration("another", target.url, created="2026-02-01T00:00:00Z")
@@ -235,7 +235,7 @@ async def test_orders_with_a_database_on_a_cluster_are_signalled_when_it_reconne
     ours = OrderRef(kind="MariaDBDatabase", cluster="", namespace="team-a", name="reports")
     async with running(rig.engine):
         await until(lambda: set(rig.signaller.signalled) == {ours, ref("elsewhere")})
-        async with serving() as (target, _):
+        async with serving(bookmark_seconds=0.1) as (target, _):
             await rig.server.of("secrets").say("ADDED", registration("edge-1", target.url))
             await until(lambda: rig.signaller.signalled.count(ours) == 2)
 
@@ -243,7 +243,7 @@ async def test_orders_with_a_database_on_a_cluster_are_signalled_when_it_reconne
 @clock.virtual
 async def test_unchanged_cluster_registration_restarts_no_stream(rig: Rig) -> None:
     secrets = rig.server.of("secrets")
-    async with serving() as (target, _):
+    async with serving(bookmark_seconds=0.1) as (target, _):
         secrets.objects = [registration("edge-1", target.url)]
         async with running(rig.engine):
             await until(lambda: target.listed)
@@ -320,7 +320,7 @@ async def test_keystoneservices_are_watched_on_the_management_cluster_even_witho
     for plural in ("pushsecrets", "externalsecrets"):
         rig.server.of(plural).always = lambda: web.Response(status=404, text="404 page not found\n")
     secrets = rig.server.of("secrets")
-    async with serving() as (target, _):
+    async with serving(bookmark_seconds=0.1) as (target, _):
         secrets.objects = [registration("edge-1", target.url)]
         rig.server.of("keystoneservices").objects = [order("images")]
         async with running(rig.engine):
@@ -520,7 +520,7 @@ async def test_storm_of_child_events_causes_one_signal_every_five_seconds(rig: R
 async def test_a_hundred_namespaces_are_all_watched(rig: Rig) -> None:
     assigned = ",".join(f"team-{n}" for n in range(100))
     patient = Engine(rig.engine._management, rig.signaller, "c5c3-clusters", REGISTRY)
-    async with serving() as (target, _):
+    async with serving(bookmark_seconds=0.1) as (target, _):
         for source in sources_of(REGISTRY):
             target.of(source.kind.plural).usual = silent
         secrets = rig.server.of("secrets")

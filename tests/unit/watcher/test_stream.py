@@ -67,7 +67,7 @@ class Rig:
 @pytest.fixture
 @asynccontextmanager
 async def rig() -> AsyncIterator[Rig]:
-    async with serving() as (server, cluster):
+    async with serving(bookmark_seconds=0.1) as (server, cluster):
         rig = Rig(server, cluster)
         yield rig
         for task in rig.tasks:
@@ -183,7 +183,7 @@ async def test_half_open_connection_is_abandoned() -> None:
             asked += 1
         writer.close()
 
-    async with serving() as (server, cluster):
+    async with serving(bookmark_seconds=0.1) as (server, cluster):
         hole = await asyncio.start_server(swallow, "127.0.0.1", 0)
         port = hole.sockets[0].getsockname()[1]
         ledger = Ledger()
