@@ -14,6 +14,7 @@ from tests.support.stack.services import (
     BESIDE_THE_PLANE,
     FINALIZER,
     KORC,
+    SERVICE_TYPE,
     Service,
     account,
     catalog,
@@ -65,7 +66,7 @@ async def _is_in_keystone(stage: Stage, service: Service, live: Object) -> None:
     (row,), (user,), (project,) = await asyncio.gather(
         service.service_rows(), service.user_rows(), service.project_rows()
     )
-    assert (row["name"], row["type"], row["enabled"]) == (service.name, "registry", True)
+    assert (row["name"], row["type"], row["enabled"]) == (service.name, SERVICE_TYPE, True)
     endpoints = {each["interface"]: each for each in await stage.keystone.endpoints(service=row["id"])}
     assert {name: each["url"] for name, each in endpoints.items()} == {
         "public": "http://public.example.org:8080/v1",

@@ -1,4 +1,4 @@
-"""Registrations and tenants during an outage of Keystone."""
+"""Orders of every Keystone kind during one outage, which five scenarios share."""
 
 from __future__ import annotations
 
@@ -6,22 +6,55 @@ import asyncio
 import socket
 import ssl
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AsyncExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
 import pytest
+import pytest_asyncio
 
 from deploy.local.authority import LOCAL_NAMES, authority, issue
-from tests.support.stack.services import Service, catalog, whole
-from tests.support.stack.stage import Object, Stage, condition, until
+from tests.support.stack.entries import endpoints
+from tests.support.stack.scenarios import Scenario, side_by_side
+from tests.support.stack.services import SERVICE_TYPE, Service, account, catalog, whole
+from tests.support.stack.stage import FINALIZER, Object, Order, Plane, Stage, condition, unique, until
 from tests.support.stack.tenants import Ordered, Tenants
 
 pytestmark = pytest.mark.timeout(900)
 Register = Callable[..., Service]
 
 UNLATCHED_AT = "c5c3.io/korc-transport-unlatched-at"
+
+ASSIGNMENTS_STOPPED = "the controller of role assignments is stopped"
+DOWN = "Keystone is down"
+IMPOSTOR = "another server has Keystone's port"
+BACK_WITHOUT_WORKER = "Keystone is back, and no retry can take a name yet"
+BACK = "Keystone and the worker are back"
+
+
+@pytest.mark.row("S24", "S29", "U09", "U25", "R11", "AC19", "AC25", "CE12", "CE14", "P09")
+async def test_orders_report_an_outage_of_keystone_and_recover(
+    real_stack, register, tenants, entries, place, own_plane, tmp_path
+):
+    async with side_by_side(
+        catalog_and_account_recover_from_an_outage_without_adopting_foreign_resources(real_stack, register),
+        a_tenant_recovers_from_an_outage_and_keeps_no_revoked_access(tenants),
+        entries_recover_from_an_outage_and_a_deletion_during_it_spares_a_foreign_service(real_stack, entries),
+        a_role_withdrawn_during_an_outage_is_revoked_afterwards(register),
+        deletion_waits_for_keystone_only_while_the_plane_exists(real_stack, place, own_plane),
+    ) as reach:
+        async with real_stack.without("standin-roleassignment"):
+            await reach(ASSIGNMENTS_STOPPED)
+            await real_stack.kill("keystone")
+        async with AsyncExitStack() as worker_stopped:
+            async with real_stack.without("keystone"):
+                await reach(DOWN)
+                with impostor(real_stack.stack.ports["keystone"], tmp_path):
+                    await reach(IMPOSTOR)
+                await worker_stopped.enter_async_context(real_stack.without("worker"))
+            await reach(BACK_WITHOUT_WORKER)
+        await reach(BACK)
 
 
 async def latched(service: Service, kind: str, suffix: str) -> Object:
@@ -36,10 +69,9 @@ async def latched(service: Service, kind: str, suffix: str) -> Object:
     return found
 
 
-@pytest.mark.row("S24", "S29")
-async def test_catalog_and_account_recover_from_an_outage_without_adopting_foreign_resources(
-    real_stack: Stage, register: Register, tmp_path: Path
-) -> None:
+async def catalog_and_account_recover_from_an_outage_without_adopting_foreign_resources(
+    real_stack: Stage, register: Register
+) -> Scenario:
     """K-ORC has a token when Keystone stops, so it treats every failed create as a permanent misconfiguration.
 
     Of four orders, one recovers. Two lose their names to foreign resources before K-ORC retries, and one of those is
@@ -50,30 +82,33 @@ async def test_catalog_and_account_recover_from_an_outage_without_adopting_forei
     heals, collides, leaves = whole(register, "heals"), whole(register, "collides"), whole(register, "leaves")
     distrusts = register("distrusts", catalog=catalog("public"))
     everyone = (heals, collides, leaves)
-    idle = AsyncExitStack()
-    async with real_stack.without("keystone"):
-        await asyncio.gather(*(each.place() for each in everyone))
-        for each in everyone:
-            for kind, suffix in (("Service", "service"), ("Project", "project")):
-                child = await latched(each, kind, suffix)
-                assert "connection refused" in condition(child, "Progressing")["message"]
-                assert "id" not in child["status"]
-            await each.reads("catalog", "CatalogFailed", "WaitingForCatalog")
-            await each.reads("account", "ServiceAccountsFailed", "WaitingForServiceAccounts")
-        with impostor(real_stack.stack.ports["keystone"], tmp_path):
-            await distrusts.place()
-            await latched(distrusts, "Service", "service")
-            assert "x509" in (await distrusts.reads("catalog", "CatalogFailed"))["message"]
-        await idle.enter_async_context(real_stack.without("worker"))  # or a retry could take the names first
+
+    yield DOWN
+    await asyncio.gather(*(each.place() for each in everyone))
+    for each in everyone:
+        for kind, suffix in (("Service", "service"), ("Project", "project")):
+            child = await latched(each, kind, suffix)
+            assert "connection refused" in condition(child, "Progressing")["message"]
+            assert "id" not in child["status"]
+        await each.reads("catalog", "CatalogFailed", "WaitingForCatalog")
+        await each.reads("account", "ServiceAccountsFailed", "WaitingForServiceAccounts")
+
+    yield IMPOSTOR
+    await distrusts.place()
+    await latched(distrusts, "Service", "service")
+    assert "x509" in (await distrusts.reads("catalog", "CatalogFailed"))["message"]
+
+    yield BACK_WITHOUT_WORKER
     strangers: list[tuple[str, Object]] = []
     make = real_stack.keystone.create
-    async with idle:
-        for each in (collides, leaves):
-            strangers.append(("services", await make("services", name=each.name, type="registry")))
-            strangers.append(("projects", await make("projects", name=each.project, domain_id="default")))
-            strangers.append(("users", await make("users", name=each.name, domain_id="default")))
+    for each in (collides, leaves):
+        strangers.append(("services", await make("services", name=each.name, type=SERVICE_TYPE)))
+        strangers.append(("projects", await make("projects", name=each.project, domain_id="default")))
+        strangers.append(("users", await make("users", name=each.name, domain_id="default")))
+
     theirs = {row["id"] for _, row in strangers}
     try:
+        yield BACK
         await leaves.delete()
         await leaves.gone(90)
         assert await leaves.objects() == {}
@@ -111,8 +146,7 @@ async def cleared(order: Ordered, kind: str, suffix: str) -> None:
     await until(partial(order.child, kind, suffix), lambda child: "korc-transport-unlatched-at" in str(child))
 
 
-@pytest.mark.row("U09", "U25", "R11", "AC19", "AC25")
-async def test_a_tenant_recovers_from_an_outage_and_keeps_no_revoked_access(tenants: Tenants) -> None:
+async def a_tenant_recovers_from_an_outage_and_keeps_no_revoked_access(tenants: Tenants) -> Scenario:
     tenant = tenants()
     keystone = tenant.stage.keystone
     leaving = tenant.order("KeystoneApplicationCredential", f"{tenant.name}-leaving", **tenant.pair)
@@ -120,23 +154,25 @@ async def test_a_tenant_recovers_from_an_outage_and_keeps_no_revoked_access(tena
     revoked = await leaving.delivered()
     heals, loses = (tenant.order("KeystoneUser", f"{tenant.name}-{each}") for each in ("heals", "loses"))
     reader = tenant.order("KeystoneRoleAssignment", f"{tenant.name}-reader", **tenant.pair, role="reader")
-    async with tenant.stage.without("standin-roleassignment"):
-        await reader.place()
-        await until(partial(reader.child, "Role", "role"), lambda role: bool((role or {}).get("status", {}).get("id")))
-        await tenant.stage.kill("keystone")
-    async with tenant.stage.without("keystone"):
-        await asyncio.gather(
-            heals.place(), loses.place(), leaving.delete(), tenant.credential.edit(credentialGeneration=2)
-        )
-        await asyncio.gather(cleared(heals, "User", "user"), cleared(loses, "User", "user"))
-        await cleared(tenant.credential, "ApplicationCredential", "credential-v2")
-        await reader.says("AssignmentReady", "connection refused")
-        await leaving.says("Ready", "stays valid until Keystone responds")
-        assert await leaving.child("Secret", "mint-cloud")
-        assert condition(await tenant.credential.live(), "Ready")["status"] == "True"
+
+    yield ASSIGNMENTS_STOPPED
+    await reader.place()
+    await until(partial(reader.child, "Role", "role"), lambda role: bool((role or {}).get("status", {}).get("id")))
+
+    yield DOWN
+    await asyncio.gather(heals.place(), loses.place(), leaving.delete(), tenant.credential.edit(credentialGeneration=2))
+    await asyncio.gather(cleared(heals, "User", "user"), cleared(loses, "User", "user"))
+    await cleared(tenant.credential, "ApplicationCredential", "credential-v2")
+    await reader.says("AssignmentReady", "connection refused")
+    await leaving.says("Ready", "stays valid until Keystone responds")
+    assert await leaving.child("Secret", "mint-cloud")
+    assert condition(await tenant.credential.live(), "Ready")["status"] == "True"
+
+    yield BACK_WITHOUT_WORKER
     stranger = await keystone.create("users", name=loses.name, domain_id="default", password="theirs")
     await loses.delete()
 
+    yield BACK
     await asyncio.gather(heals.is_ready(120), reader.is_ready(120), loses.gone(120), leaving.gone(120))
     await tenant.credential.ready_with(120, credentialGeneration=2)
     assert await heals.logs_in()
@@ -145,6 +181,107 @@ async def test_a_tenant_recovers_from_an_outage_and_keeps_no_revoked_access(tena
     assert await tenant.roles() == {"member", "reader"}
     assert await keystone.login(loses.name, "theirs")
     await keystone.delete("users", stranger["id"])
+
+
+async def entries_recover_from_an_outage_and_a_deletion_during_it_spares_a_foreign_service(real_stack, entries):
+    """K-ORC has a token when Keystone stops, so it takes a failed list for an empty one. Nothing is created."""
+    heals, leaves, new_endpoint = (entries("public") for _ in range(3))
+    await (await new_endpoint.place()).is_ready()
+
+    yield DOWN
+    await asyncio.gather(heals.place(), leaves.place(), new_endpoint.edit(endpoints=endpoints("public", "admin")))
+    await new_endpoint.says("CatalogReady", "has an endpoint with that interface and URL (K-ORC: ")
+    assert await new_endpoint.child("Endpoint", "endpoint-admin-plain") is None
+    for each in (heals, leaves):
+        await each.reads("CatalogReady", "ProbingForCollision")
+        assert await each.child("Service", "service") is None
+
+    yield BACK_WITHOUT_WORKER
+    theirs = await real_stack.keystone.create("services", name=leaves.name, type=leaves.spec["serviceType"])
+    await leaves.delete()
+
+    try:
+        yield BACK
+        await leaves.gone(120)
+        assert await leaves.rows() == [theirs]
+        await asyncio.gather(heals.is_ready(150), new_endpoint.is_ready(150))
+        assert sorted(await new_endpoint.urls()) == ["admin", "public"]
+    finally:
+        await real_stack.keystone.delete("services", theirs["id"])
+
+
+async def a_role_withdrawn_during_an_outage_is_revoked_afterwards(register: Register) -> Scenario:
+    service = await register("withdrawn", account=lambda name: account(name, "member", "reader")).place()
+    await service.is_ready()
+
+    yield DOWN
+    await service.edit(account={"roles": ["reader"]})
+    await until(service.conditions, lambda found: "stays granted" in found["AccountReady"]["message"])
+
+    yield BACK
+    await service.is_ready(120)
+    assert await service.role_names() == {"reader"}
+    assert not [name for name in await service.children() if name.endswith("-probe")]
+
+
+async def asks_to_wait(order: Order) -> Object:
+    """Waits until the deletion is blocked and `Ready` reports the cause."""
+    found = await until(
+        order.live, lambda live: condition(live, "Ready").get("message", "").startswith("Deletion waits")
+    )
+    assert found is not None
+    return found
+
+
+@pytest_asyncio.fixture
+async def own_plane(real_stack: Stage) -> AsyncIterator[Plane]:
+    """A plane that a test may break: the local one's spec under another name."""
+    plane = Plane(unique("cp"), unique("plane"))
+    spec: Object = {
+        "infrastructure": {"database": {"clusterRef": {"name": "mariadb"}}},
+        "services": {"keystone": {"mode": "Managed"}},
+    }
+    await real_stack.plane(plane, spec, "team-b")
+    yield plane
+    await real_stack.drop_plane(plane)
+
+
+async def deletion_waits_for_keystone_only_while_the_plane_exists(
+    real_stack: Stage, place: Callable[..., Order], own_plane: Plane
+) -> Scenario:
+    """One order of a plane that stays and one of a plane that goes, both deleted while Keystone does not answer."""
+    patient, orphan = place("patient"), place("orphan", namespace="team-b", plane=own_plane)
+    await asyncio.gather(patient.place(), orphan.place())
+    await asyncio.gather(patient.is_ready(), orphan.is_ready())
+    rows = [*await patient.rows(), *await orphan.rows()]
+    assert len(rows) == 2
+
+    yield DOWN
+    await asyncio.gather(patient.delete(), orphan.delete())
+    for order in (patient, orphan):
+        live = await asks_to_wait(order)
+        assert order.child in condition(live, "Ready")["message"]
+        assert FINALIZER in live["metadata"]["finalizers"]
+
+    # The status includes K-ORC's message, and the child is not deleted before Keystone has answered.
+    quoted = "stays in Keystone until Keystone responds (K-ORC: "
+    await until(patient.live, lambda live: quoted in condition(live, "Ready").get("message", ""))
+    waiting = await patient.managed()
+    assert waiting is not None
+    assert "deletionTimestamp" not in waiting["metadata"]
+
+    await real_stack.delete("management", "controlplanes.c5c3.io", own_plane.namespace, own_plane.name)
+    await orphan.gone()
+    left = await orphan.managed()
+    assert left is not None
+    assert "deletionTimestamp" in left["metadata"], "the deletes are issued all the same"
+    assert await patient.live() is not None
+
+    yield BACK
+    await patient.gone(150)
+    await patient.left_nothing()
+    await until(orphan.managed, lambda child: child is None, 150)
+    assert await orphan.rows() == []
 
 
 @contextmanager

@@ -8,34 +8,10 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.support.stack.databases import Estate, sealed
-from tests.support.stack.logs import Log, complete
-from tests.support.stack.stage import Order, Stage, unique
+from tests.support.stack.logs import Log
+from tests.support.stack.stage import Order, Stage
 
 pytestmark = pytest.mark.timeout(900)
-
-
-async def test_sealed_openbao_is_logged_as_warnings_without_stack_traces(
-    ground: Estate, place: Callable[..., Order]
-) -> None:
-    """OpenBao is sealed: steps fail and are tried again. No stack traces, and every line belongs to its order."""
-    order = ground.database(unique("troubled"))
-    await order.place()
-    await order.is_ready()
-    log, watched = Log(ground.stage, "worker"), Log(ground.stage, "watcher")
-    async with sealed(ground.stage):
-        await order.annotate(**{"example.org/look": "now"})
-        await order.reads("DatabaseReady", "OpenBaoError")
-    await order.is_ready(120)
-    lines = log.lines(order.workflow_id)
-    failed = [
-        line for line in lines if line["message"].startswith("the step failed (OpenBaoError): OpenBao answered 503")
-    ]
-    assert failed
-    assert all(line["level"] == "WARNING" for line in failed)
-    complete(lines)
-    for line in (*log.lines(), *watched.lines()):
-        assert "Traceback" not in json.dumps(line)
 
 
 async def test_temporal_outage_is_logged_in_a_few_lines_and_not_by_every_poller(

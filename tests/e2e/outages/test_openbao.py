@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import json
 import time
 
 import pytest
@@ -22,32 +23,73 @@ from tests.support.stack.databases import (
     removed_in,
     sealed,
 )
+from tests.support.stack.logs import Log, complete
+from tests.support.stack.scenarios import Scenario, side_by_side
 from tests.support.stack.stage import Stage, condition, unique, until
 
 pytestmark = pytest.mark.timeout(900)
 
+SEALED, UNSEALED = "OpenBao is sealed", "OpenBao is unsealed"
+
 
 @pytest.mark.row("M13", "M25")
 async def test_sealed_openbao_is_reported_blocks_deletion_and_orders_recover(real_stack: Stage, ground: Estate) -> None:
+    async with side_by_side(
+        new_order_and_deletion_wait_for_openbao(real_stack, ground),
+        sealed_openbao_is_logged_as_warnings_without_stack_traces(ground),
+    ) as reach:
+        async with sealed(real_stack):
+            await reach(SEALED)
+        await reach(UNSEALED)
+
+
+async def new_order_and_deletion_wait_for_openbao(real_stack: Stage, ground: Estate) -> Scenario:
     before, after = ground.database(unique("before")), ground.database(unique("after"))
     await before.place()
     await before.is_ready()
-    async with sealed(real_stack):
-        since = time.time()
-        await after.place()
-        await before.delete()
-        said = await after.reads("DatabaseReady", "OpenBaoError")
-        assert "503" in said["message"]
-        assert "sealed" in said["message"]
-        assert condition(await after.live(), "DeliveryReady")["reason"] == "WaitingForCredentials"
-        held = await until(before.live, lambda live: "removing OpenBao" in condition(live, "Ready").get("message", ""))
-        message = condition(held, "Ready")["message"]
-        assert message.startswith(f'removing OpenBao database role "{before.role}"')
-        assert removed_in(real_stack, since, before.name) == []
-        assert len(await before.children()) == 5
+
+    yield SEALED
+    since = time.time()
+    await after.place()
+    await before.delete()
+    said = await after.reads("DatabaseReady", "OpenBaoError")
+    assert "503" in said["message"]
+    assert "sealed" in said["message"]
+    assert condition(await after.live(), "DeliveryReady")["reason"] == "WaitingForCredentials"
+    held = await until(before.live, lambda live: "removing OpenBao" in condition(live, "Ready").get("message", ""))
+    message = condition(held, "Ready")["message"]
+    assert message.startswith(f'removing OpenBao database role "{before.role}"')
+    assert removed_in(real_stack, since, before.name) == []
+    assert len(await before.children()) == 5
+
+    yield UNSEALED
     await after.is_ready(120)
     await before.gone(120)
     assert await before.users() == set()
+
+
+async def sealed_openbao_is_logged_as_warnings_without_stack_traces(ground: Estate) -> Scenario:
+    """OpenBao is sealed: steps fail and are tried again. No stack traces, and every line belongs to its order."""
+    order = ground.database(unique("troubled"))
+    await order.place()
+    await order.is_ready()
+    log, watched = Log(ground.stage, "worker"), Log(ground.stage, "watcher")
+
+    yield SEALED
+    await order.annotate(**{"example.org/look": "now"})
+    await order.reads("DatabaseReady", "OpenBaoError")
+
+    yield UNSEALED
+    await order.is_ready(120)
+    lines = log.lines(order.workflow_id)
+    failed = [
+        line for line in lines if line["message"].startswith("the step failed (OpenBaoError): OpenBao answered 503")
+    ]
+    assert failed
+    assert all(line["level"] == "WARNING" for line in failed)
+    complete(lines)
+    for line in (*log.lines(), *watched.lines()):
+        assert "Traceback" not in json.dumps(line)
 
 
 @pytest.mark.row("M13", "M14")

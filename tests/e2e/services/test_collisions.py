@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from deploy.local import kube
 from tests.support.audit import WRITES, Audit
-from tests.support.stack.services import Service, account, catalog
+from tests.support.stack.services import SERVICE_TYPE, Service, account, catalog
 from tests.support.stack.stage import PLANES, Object, Order, Plane, Stage, condition, reason, unique, until
 
 pytestmark = pytest.mark.timeout(600)
@@ -23,14 +23,14 @@ async def test_existing_service_is_taken_over_only_with_adopt(real_stack: Stage,
     """Without it the row survives the order; with it the row is the order's, and goes with it."""
     kept, taken = register("kept", catalog=catalog("public")), register("taken", catalog=catalog("public"))
     rows = [
-        await real_stack.keystone.create("services", name=each.name, type="registry", description="somebody's")
+        await real_stack.keystone.create("services", name=each.name, type=SERVICE_TYPE, description="somebody's")
         for each in (kept, taken)
     ]
     try:
         await asyncio.gather(kept.place(), taken.place())
         for each in (kept, taken):
             said = await each.reads("catalog", "ServiceCollision")
-            for word in (each.name, "registry", "spec.catalog.adopt", "serviceName"):
+            for word in (each.name, SERVICE_TYPE, "spec.catalog.adopt", "serviceName"):
                 assert word in said["message"]
             assert await each.children() == {"Service/service-probe"}
         await kept.delete()
@@ -213,7 +213,7 @@ async def test_user_or_service_with_a_similar_name_does_not_collide(real_stack: 
     taken, domain = unique("billing"), await user.create("domains", name=unique("elsewhere"))
     foreign = await user.create("users", name=taken, domain_id="default")
     namesake = await user.create("users", name=f"{taken}-3", domain_id=domain["id"])
-    row = await user.create("services", name=taken, type="registry")
+    row = await user.create("services", name=taken, type=SERVICE_TYPE)
     first = register("first", catalog=catalog(serviceName=taken), account=lambda n: account(n, userName=taken))
     passing = [
         register("longer", catalog=catalog(serviceName=f"{taken}-2"),

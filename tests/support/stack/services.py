@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import hashlib
+import os
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -33,6 +34,8 @@ RESOURCES = {kind: f"{kind.lower()}s.{KORC}" for kind in BESIDE_THE_PLANE} | {
     "PushSecret": PUSHES,
     "ExternalSecret": FETCHES,
 }
+SERVICE_TYPE = "registry" + os.environ.get("PYTEST_XDIST_WORKER", "")
+"""Each test process has its own, because an order reports the other services of its type."""
 
 
 def slug(role: str) -> str:
@@ -41,7 +44,7 @@ def slug(role: str) -> str:
     return f"{base}-{hashlib.sha256(role.encode()).hexdigest()[:8]}"
 
 
-def catalog(*interfaces: str, type_: str = "registry", **more: object) -> Object:
+def catalog(*interfaces: str, type_: str = SERVICE_TYPE, **more: object) -> Object:
     """A catalog block with these interfaces."""
     urls = [{"interface": each, "url": f"http://{each}.example.org:8080/v1"} for each in interfaces]
     return {"serviceType": type_, **({"endpoints": urls} if urls else {}), **more}
