@@ -12,10 +12,27 @@ import pytest
 from deploy.local import kube
 from tests.support.stack.services import KORC, account, catalog
 from tests.support.stack.stage import Stage, unique, until
-from tests.support.upgrades.installing import CHECKOUT, EARLIER, install, installed
+from tests.support.upgrades.installing import CHECKOUT, EARLIER, RELEASE_0_2, install, installed
+from tests.support.upgrades.new_fields import new_fields
 from tests.support.upgrades.proof import installation
 
 pytestmark = pytest.mark.timeout(1800)
+
+
+async def test_orders_survive_an_upgrade_from_0_2_and_a_rollback_that_drops_their_new_fields(real_stack, tmp_path):
+    async with installed(real_stack, RELEASE_0_2, tmp_path) as release, installation(real_stack, release) as orders:
+        await orders.change_to(CHECKOUT)
+
+        async with new_fields(real_stack, orders.plane) as newer:
+            await orders.resync_all()
+            await orders.change_to(release)
+            await newer.delete_a_retained_project()
+            # That release's watcher restarts no stuck run, so its worker has to replay every history.
+            assert await orders.restarted_runs(newer.team.orders) == []
+
+            await orders.change_to(CHECKOUT)
+            await newer.apply()
+        await orders.delete_all()
 
 
 @pytest.mark.parametrize("commit", EARLIER)

@@ -8,20 +8,19 @@ from tests.support.upgrades.installing import CHECKOUT, PREVIOUS, installed
 from tests.support.upgrades.new_fields import new_fields
 from tests.support.upgrades.proof import installation
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.timeout(1200)
 
 
 async def test_orders_are_served_unchanged_after_an_upgrade_and_after_a_rollback(real_stack, tmp_path):
     async with installed(real_stack, PREVIOUS, tmp_path) as previous, installation(real_stack, previous) as orders:
-        await orders.change_to(CHECKOUT)
+        async with new_fields(real_stack, orders.plane) as projects:
+            await orders.change_to(CHECKOUT)
+            await projects.check_served()
 
-        async with new_fields(real_stack, orders.plane) as newer:
             await orders.resync_all()
             await orders.change_to(previous)
-            await newer.delete_a_retained_project()
-            # The previous release's watcher restarts no stuck run, so its worker has to replay every history.
-            assert await orders.restarted_runs(newer.team.orders) == []
+            await projects.check_served()
+            assert await orders.restarted_runs(projects.team.orders) == []
 
             await orders.change_to(CHECKOUT)
-            await newer.apply()
         await orders.delete_all()

@@ -20,8 +20,9 @@ from deploy.local.parts.crds import load
 from tests.support import releases
 from tests.support.stack.stage import PLANES, Object, Stage
 
-PREVIOUS = "968f8e4e"
+PREVIOUS = "3d252e16"
 """A rollback to this release is supported."""
+RELEASE_0_2 = "968f8e4e"
 EARLIER = ("f554969", "cd71183", "bfe1838")
 
 _KORCS_LOGIN = ("secrets", "openstack-ext", "cp-ext-admin-password-cloud")

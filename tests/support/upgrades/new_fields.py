@@ -1,4 +1,4 @@
-"""Orders with the fields that the previous release lacks, and that its CRDs drop in a rollback."""
+"""Orders with the fields that 0.2.0 lacks, and that its CRDs drop in a rollback."""
 
 from __future__ import annotations
 
@@ -28,11 +28,15 @@ class NewFields:
         consent = ["--project", self.existing["name"], "--project-id", self.existing["id"]]
         await CHECKOUT.run(self.stage, "plane", "assign", f"{plane.namespace}/{plane.name}", "team-a", *consent)
         await self.team.ready()
+        await self.check_served()
+
+    async def check_served(self) -> None:
+        await acts(self.team.project)
         await acts(self.kept)
         assert await self.team.credential.logs_in()
 
     async def delete_a_retained_project(self) -> None:
-        """The previous release has to leave the project, although it no longer sees `deletionPolicy`."""
+        """Release 0.2.0 has to leave the project, although it no longer sees `deletionPolicy`."""
         await until(self.deleted.live, lambda live: "deletionPolicy" not in live["spec"])
         await acts(self.kept)
         await until(self.team.project.live, lambda live: condition(live, "Ready")["status"] == "False")

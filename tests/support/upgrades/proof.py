@@ -16,22 +16,15 @@ import yaml
 
 from deploy.local import kube
 from tests.support.stack.admins import administrator, saved
-from tests.support.stack.databases import Database
 from tests.support.stack.entries import Entry, endpoints
-from tests.support.stack.kinds import DELIVERING, unplaced_orders
-from tests.support.stack.services import Service, account, catalog, decoded
+from tests.support.stack.kinds import Values, check_removal, delivered_to, keystone_ids, kind_of, unplaced_orders, works
+from tests.support.stack.services import Service, account, catalog
 from tests.support.stack.stage import CP, LEASES, Object, Placed, Plane, Stage, condition, unique, until
-from tests.support.stack.tenants import CHILD_RESOURCES, Ordered, Tenant
-from tests.support.stack.vhosts import Vhost, opens
+from tests.support.stack.tenants import Ordered, Tenant
+from tests.support.stack.vhosts import Vhost
 from tests.support.upgrades.installing import Release, install
 
 REVOKED = "team-b"
-
-Values = dict[str, str]
-
-
-def kind_of(order: Placed) -> str:
-    return order.body["kind"]
 
 
 async def patch(order: Placed, change: Object) -> None:
@@ -47,22 +40,6 @@ async def unpause(order: Placed) -> None:
     await patch(order, {"metadata": {"annotations": {"c5c3.io/paused": None}}})
     await until(order.live, lambda live: "paused" not in condition(live, "Ready")["message"].lower())
     await order.is_ready()
-
-
-async def delivered_to(order: Placed) -> Values:
-    """Empty for a kind that delivers no Secret. A project may have the name of a user, who has one."""
-    if kind_of(order) not in DELIVERING:
-        return {}
-    where = (order.cluster, "secrets", order.namespace, f"{order.name}-credentials")
-    return decoded(await kube.get(order.stage.stack, *where))
-
-
-async def works(order: Placed, values: Values) -> bool:
-    if isinstance(order, Database):
-        return await order.logs_in(values)
-    if isinstance(order, Vhost):
-        return await opens(values["transport_url"])
-    return await order.stage.keystone.login_with(values["clouds.yaml"]) is not None
 
 
 async def acts(order: Placed) -> None:
@@ -81,15 +58,6 @@ async def acts(order: Placed) -> None:
     elif kind_of(order) != "CredentialRotation":  # it is done, and reacts to nothing
         await pause(order)
         await unpause(order)
-
-
-async def keystone_ids(stage: Stage) -> set[tuple[object, ...]]:
-    api = stage.keystone
-    rows = [row for read in (api.users, api.projects, api.services, api.endpoints) for row in await read()]
-    ids = {(row["id"], row.get("name"), row["enabled"]) for row in rows}
-    for row in await api.assignments():
-        ids.add((str(row.get("user") or row.get("group")), str(row["scope"]), row["role"]["id"]))
-    return ids
 
 
 @dataclass
@@ -201,33 +169,12 @@ class Installation:
         logins = [(order, await delivered_to(order)) for order in orders]
         await unpause(self.paused)
         await asyncio.gather(*(order.delete() for order in orders))
-        for order in orders:
-            await order.gone(120)
-            await until(order.open_runs, lambda runs: not runs)
-        for order, values in (*logins, *self.valid):
-            is_accepted = bool(values) and await works(order, values)
-            assert not is_accepted, order.workflow_id
-            await until(partial(delivered_to, order), lambda now: not now)
-            if isinstance(order, Database):
-                await order.left_nothing()
-            if isinstance(order, Vhost):
-                assert (await order.users(), await order.row()) == ([], None)
-        await until(partial(_children, self.stage, orders), lambda left: not left)
+        await check_removal(self.stage, orders, [*logins, *self.valid])
 
 
 def _has_gained(before: Snapshot, now: Snapshot, keys: Iterable[str]) -> bool:
     pairs = zip(before.secrets[:-1], now.secrets, strict=False)  # the paused order is last
     return all(set(keys) <= values.keys() for former, values in pairs if "clouds.yaml" in former)
-
-
-async def _children(stage: Stage, orders: list[Placed]) -> list[str]:
-    """Every object on the management cluster whose metadata names one of the orders."""
-    return [
-        f"{resource} {live['metadata']['name']}"
-        for resource in set(CHILD_RESOURCES.values())
-        for live in await kube.items(stage.stack, "management", resource)
-        if any(order.name in str(live["metadata"]) for order in orders)
-    ]
 
 
 @asynccontextmanager
