@@ -14,7 +14,7 @@ from temporalio.client import Client
 
 from deploy.local import kube
 from deploy.local.part import Stack
-from deploy.local.parts.planes import set_conditions
+from deploy.local.parts import planes
 from tests.bench import history
 from tests.bench.desk import NAMESPACE, Desk, ready, reference
 from tests.prove.conftest import SECONDS
@@ -22,7 +22,7 @@ from tests.support import audit
 
 pytestmark = pytest.mark.timeout(SECONDS + 300)
 
-FOREIGN = ("openstack-ext", "cp-ext")
+FOREIGN = ("gated", "cp")
 FOREIGN_NAMESPACE = "team-ext"
 GATE = "AdminCredentialReady"
 ORDERS = "keystoneprojects.c5c3.io"
@@ -53,6 +53,7 @@ async def _leave_alone(here: Stack) -> LeftAlone:
     ids = [reference(converged).workflow_id, reference(waiting, FOREIGN_NAMESPACE).workflow_id]
     async with Desk(here) as desk:
         try:
+            await _create_plane(here)
             await _gate(here, "False")
             await desk.order(waiting, batch, namespace=FOREIGN_NAMESPACE, plane=FOREIGN)
             await desk.ordered([converged], batch)
@@ -88,9 +89,17 @@ def ready_or_none(order: kube.Object | None) -> bool:
     return order is not None and ready(order)
 
 
+async def _create_plane(here: Stack) -> None:
+    """Creates a second plane that the product does not serve, so that its conditions stay as the test sets them."""
+    namespace, name = FOREIGN
+    spec = {**planes.managed(here).spec, "namespaceAssignments": [{"namespace": FOREIGN_NAMESPACE}]}
+    home = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
+    await kube.apply(here, "management", [home, *planes.supplied(here, planes.Plane(name, namespace, spec))])
+
+
 async def _gate(here: Stack, status: str) -> None:
     said = {GATE: (GATE if status == "True" else "CredentialsRejected", "Set by a test in place of the operator")}
-    await set_conditions(here, "ControlPlane", *FOREIGN, said, status)
+    await planes.set_conditions(here, "ControlPlane", *FOREIGN, said, status)
 
 
 async def _pending(client: Client, workflow_id: str) -> tuple[int, str]:

@@ -22,6 +22,7 @@ from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from tests.support.programs import Product
 from tests.support.temporal import temporal_program
+from tests.support.upgrades.releases import PATCH
 from tests.support.worker.program import Program, free_port
 from tests.support.world import World
 from workflows.keystoneproject import reasons
@@ -110,8 +111,9 @@ class Rollout(Product):
         ]
 
     async def patched(self, ref: OrderRef) -> bool:
-        """True if the current run took the patched path."""
-        return any(event.event_type == EventType.EVENT_TYPE_MARKER_RECORDED for event in await self.recorded(ref))
+        """True if the current run took the later release's path. The product's own patches leave markers too."""
+        markers = [event.marker_recorded_event_attributes for event in await self.recorded(ref)]
+        return any(PATCH.encode() in marker.SerializeToString() for marker in markers)
 
     async def failures(self) -> list[str]:
         """The failures of all failed runs of this test's orders."""

@@ -10,9 +10,11 @@ from dataclasses import replace
 import pytest
 import pytest_asyncio
 from temporalio.testing import WorkflowEnvironment
+from temporalio.worker import UnsandboxedWorkflowRunner
 
 from activities.clients.errors import ClusterError, OpenBaoError
 from tests.bench import history
+from tests.support.flows import server
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.world import FakeWorld, waiting
@@ -20,8 +22,12 @@ from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KORC_PROJECT
 from workflows.reconcile.decision import Act, Write
+from workflows.run import loop
+from workflows.run.loop import LONG_HISTORY
 
 pytestmark = [pytest.mark.prove, pytest.mark.timeout(900)]
+
+ONLY_POLLING = ("no-plane", "paused", "waits-on-target")
 
 Metered = tuple[WorkflowEnvironment, int]
 
@@ -71,8 +77,12 @@ def world_in(state: str) -> FakeWorld:
      ("openbao-sealed", 500), ("collides", 500), ("refused", 500), ("fails", 500), ("deletion-fails", 500)],
 )  # fmt: skip
 async def test_billable_actions_per_day_stay_within_the_budget_of_each_state(
-    metered: Metered, state: str, most: int
+    metered: Metered, state: str, most: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    if state in ONLY_POLLING:
+        # Each skip of time adds an event, and a day of those would make the run continue as new.
+        monkeypatch.setattr(loop, "LONG_HISTORY", 10 * LONG_HISTORY)
+        monkeypatch.setattr(server, "sandbox", UnsandboxedWorkflowRunner)  # a sandbox imports the limit again
     (env, port), world = metered, world_in(state)
     async with serving(env, world) as flow:
         await flow.send_signal()
@@ -82,6 +92,8 @@ async def test_billable_actions_per_day_stay_within_the_budget_of_each_state(
         for _ in range(24):
             await flow.pass_time(hours=1)
         spent = await actions(port) - before
+        if state in ONLY_POLLING:
+            assert len(await flow.events()) <= LONG_HISTORY, "the run would also continue as new in real time"
         await flow.stop()
     print(f"\n{state}: {spent} actions")
     least = 200 if state in ("openbao-sealed", "collides") else most / 2
