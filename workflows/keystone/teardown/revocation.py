@@ -405,11 +405,11 @@ def _project_import(revocation: Revocation, login: Body, seen: Seen) -> dict[str
     return importing(body, login, {"id": id_}) if id_ else None
 
 
-def substitutes(revocation: Revocation, login: Body, seen: Seen) -> dict[str, Body]:
+def substitutes(revocation: Revocation, login: Body, seen: Seen) -> dict[str, dict[str, Any]]:
     """Returns an import by id for the role or the group whose own import is gone, by the field of the filter."""
     meta = revocation.probe.metadata
     ids = {"roleRef": _imported_id(revocation.probe), "groupRef": meta.annotations.get(_OF_GROUP, "")}
-    imports: dict[str, Body] = {}
+    imports = {}
     for field, (kind, suffix) in _SUBSTITUTES.items():
         name = revocation.filter.get(field)
         id_ = ids[field]

@@ -1,0 +1,35 @@
+"""K-ORC releases an assignment without revoking it, and an import that the search for the grant needs is deleted."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from tests.support.stack.stage import until
+from tests.support.stack.tenants import CHILD_RESOURCES
+
+pytestmark = pytest.mark.timeout(900)
+
+
+@pytest.mark.parametrize("kind", ["Role", "Group"])
+async def test_role_is_revoked_although_its_import_is_deleted_during_the_search(real_stack, tenants, kind):
+    tenant = tenants()
+    order, suffix = tenant.for_group(), kind.lower()
+    await tenant.ready(tenant.project, order)
+    project = (await order.status())["projectID"]
+
+    async with real_stack.without("standin-roleassignment"):
+        await order.delete()
+        assignment = partial(order.child, "RoleAssignment", "assignment")
+        await until(assignment, lambda live: "deletionTimestamp" in live["metadata"])
+        # K-ORC does this after a failed list.
+        await order.patch_child("RoleAssignment", "assignment", {"metadata": {"finalizers": None}})
+        await until(partial(order.child, "RoleAssignment", "assignment-search-probe"), bool)
+        await order.patch_child(kind, suffix, {"metadata": {"finalizers": None}})
+        await real_stack.delete("management", CHILD_RESOURCES[kind], order.plane.namespace, order.prefix + suffix)
+        await until(partial(order.child, kind, suffix), lambda live: live is None)
+        assert await real_stack.keystone.assignments(project=project)
+
+    await order.gone(120)
+    assert await real_stack.keystone.assignments(project=project) == []
