@@ -2,23 +2,24 @@
 PYTHON ?= $(shell python3 -m deploy.local.interpreter || echo python3)
 INSTANCE ?= demo
 RUN = .venv/bin/python
+SELECTION = $(PHASES) $(if $(KEEP_GOING),--keep-going)
 COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-all test-rest check docs dist lock prove bench scale chaos up down status logs clean
+.PHONY: demo test test-all test-rest check docs dist lock prove history bench scale chaos up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
 
-test: .venv/ready                 ## checks, tests without a cluster, admission, life cycles; or pytest with ARGS
-	$(if $(ARGS),$(RUN) -m pytest -m "not prove" $(ARGS),$(RUN) -m tests.run quick)
+test: .venv/ready                 ## checks, tests without a cluster, every kind's life on the stack; or pytest with ARGS
+	$(if $(ARGS),$(RUN) -m pytest -m "not prove" $(ARGS),$(RUN) -m tests.run quick $(SELECTION))
 
-test-all: .venv/ready             ## `make test`, then `make test-rest`
-	$(RUN) -m tests.run all
+test-all: history .venv/ready     ## `make test`, then `make test-rest`: the tests of CI
+	$(RUN) -m tests.run all $(SELECTION)
 
-test-rest: .venv/ready            ## after `make test`: the other tests on API servers and on the stack, and outages
-	$(RUN) -m tests.run rest
+test-rest: history .venv/ready    ## admission, Temporal, packaging, life cycles, the manual, the upgrade, outages
+	$(RUN) -m tests.run rest $(SELECTION)
 
 check: .venv/ready                ## seconds, no stack: lint, types, import contracts, pure tests
 	$(RUN) -m tests.run check
@@ -35,8 +36,11 @@ lock:                             ## pins the Python packages of development, of
 	$(COMPILE) pyproject.toml -c requirements.lock -o deploy/image/requirements.lock
 	for each in deploy/local/*.in; do $(COMPILE) $$each -o $${each%.in}.lock $(ARGS) || exit; done
 
-prove: .venv/ready                ## the long runs: idle for ten minutes, two hundred orders, killed workers
-	$(RUN) -m pytest -m prove $(ARGS)
+prove: history .venv/ready        ## every other test; PHASES="api chaos" runs only those phases; or pytest with ARGS
+	$(if $(ARGS),$(RUN) -m pytest --phase prove $(ARGS),$(RUN) -m tests.run prove $(SELECTION))
+
+history:                          ## fails unless git has the first release, because the upgrade tests install old releases
+	@git cat-file -e f554969 2>/dev/null || { echo 'error: the upgrade tests need a clone with the whole history: run `git fetch --unshallow`' >&2; exit 1; }
 
 bench: .venv/ready                ## order to Ready against the same children applied by hand, interleaved in one run
 	$(RUN) -m tests.bench $(ARGS)
@@ -63,8 +67,11 @@ clean:                            ## forgets the instance and the virtual enviro
 	-$(RUN) -m deploy.local down --forget --instance $(INSTANCE)
 	rm -rf .venv
 
-.venv/ready: requirements.lock
+# The interpreter is a link. If an update has removed its target, the environment is made again.
+$(RUN):
+
+.venv/ready: requirements.lock $(RUN)
 	$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "Python 3.11 or newer is needed: set PYTHON=python3.11")'
-	test -x .venv/bin/pip || $(PYTHON) -m venv .venv
+	test -x .venv/bin/pip && test -x $(RUN) || $(PYTHON) -m venv --clear .venv
 	$(RUN) -m deploy.local.environment requirements.lock
 	touch $@

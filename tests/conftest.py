@@ -11,6 +11,8 @@ import os
 import pytest
 
 from tests import ROOT
+from tests.phases import PHASES, PROVE
+from tests.support import in_memory
 from worker.runtime.start import allow_deep_objects
 
 pytest_plugins = [
@@ -36,20 +38,59 @@ ALLOWED = {
 allow_deep_objects()
 
 
+def pytest_addoption(parser):
+    parser.addoption(
+        "--phase", choices=[*PHASES, "prove"], help="keep the tests of this phase, or of all of `make prove`"
+    )
+    parser.addoption("--in-memory", action="store_true", help="run tests/api/steps on a fake API server and clock")
+
+
+def pytest_configure(config):
+    if config.getoption("in_memory"):
+        config.pluginmanager.register(in_memory)
+    if config.getoption("phase") and "PYTEST_XDIST_WORKER" not in os.environ:
+        config.pluginmanager.register(_EarlyFailures())
+
+
+class _EarlyFailures:
+    """Names a failure at once. pytest's own report comes at the phase's end, and is lost if CI times out."""
+
+    def pytest_runtest_logreport(self, report):
+        if report.failed:
+            cause = str(getattr(report.longrepr, "reprcrash", report.longrepr)).partition("\n")[0]
+            print(f"\nFAILED {report.nodeid} ({report.when})\n  {cause[:300]}", flush=True)
+
+
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
     for item in items:
         folder = item.path.relative_to(ROOT / "tests").parts[0]
         item.add_marker(folder)
         if beyond := SERVERS.intersection(item.fixturenames) - ALLOWED[folder]:
             raise pytest.UsageError(f"{item.nodeid} needs {', '.join(beyond)}: it does not belong in tests/{folder}")
-    long_files = {item.path for item in items if item.get_closest_marker("long")}
-    items.sort(key=lambda item: item.path not in long_files)
+        if item.nodeid.startswith("tests/api/steps/") and not item.get_closest_marker("real_server"):
+            item.add_marker("in_memory")
+    if config.getoption("in_memory"):
+        items[:] = [item for item in items if item.get_closest_marker("in_memory")]
+    if name := config.getoption("phase"):
+        phases = PROVE if name == "prove" else [PHASES[name]]
+        items[:] = [item for phase in phases for item in _tests_of(phase, items)]
     # Modules and tests live until the end, so the garbage collector need not visit them again.
     gc.collect()
     gc.freeze()
+    gc.set_threshold(20_000)  # the stories allocate millions of short-lived objects
     if any(item.get_closest_marker(name) for item in items for name in ("api", "e2e")):
         _take_own_share()
+
+
+def _tests_of(phase, items):
+    """Returns the phase's tests, in the order of its paths."""
+    by_path = {path: [] for path in phase.paths}
+    for item in items:
+        test, markers = item.nodeid.removeprefix("tests/"), {marker.name for marker in item.iter_markers()}
+        if phase.has(test, markers):
+            by_path[phase.path_of(test, markers)].append(item)
+    return [item for found in by_path.values() for item in found]
 
 
 def _take_own_share():

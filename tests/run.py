@@ -1,32 +1,41 @@
-"""`make check`, `make test` and `make test-all`: the static checks, then phases of tests, one after another.
+"""Runs the static checks and the phases of `tests/phases.py`, one after another.
 
-A phase runs at most three pytest processes. Its stacks start empty and are stopped when it ends, so the machine never
-carries more than three. Only the phases beyond `make test` repeat a failed test, once, and each such test is named.
+A phase's stacks start empty and are stopped when it ends. A failed wait takes minutes, so a phase on clusters stops at
+its second failure, and a failed phase ends the run. Only `make test-rest` repeats a test: a phase's single failure,
+once. The summary names that test.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import fcntl
 import os
 import sys
 import time
 import xml.etree.ElementTree as ElementTree
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 import psutil
+import pytest
 
 from deploy.local import stack
+from deploy.local.files import alone
 from deploy.local.part import PartError
 from deploy.local.processes import GO_RUNTIME
 from deploy.local.show import shown
+from tests.phases import INSTANCES, PHASES, QUICK, TIERS, Phase
+from tests.support.stack.leaks import LeakError
+from tests.support.stack.session import shared_stack
 
 BIN = Path(sys.executable).parent
 CACHE = Path(".pytest_cache")
-INSTANCES = "phase-"
-"""The prefix of the phases' stacks. Their folders stay until the next run, for the logs."""
+MOST_FAILURES = 10
+MOST_FAILURES_ON_CLUSTERS = 2
 
 CHECKS = {
     "lint": (BIN / "ruff", "check", "--quiet", "."),
@@ -34,38 +43,6 @@ CHECKS = {
     "imports": (BIN / "lint-imports",),
     "types": (sys.executable, "-m", "mypy", "--no-error-summary"),
 }
-
-
-@dataclass(frozen=True)
-class Phase:
-    """One run of pytest. On clusters, each process has a stack of its own."""
-
-    name: str
-    folders: tuple[str, ...]
-    processes: int
-    clusters: bool = True
-    repeats: bool = False
-
-    @property
-    def instance(self) -> str:
-        return INSTANCES + self.name
-
-
-CORE_STEPS = ("gates", "claims", "paused", "users", "assignments", "credentials")
-PURE = Phase("pure", ("unit/workflows", "unit/kinds", "unit/docs"), processes=1, clusters=False)
-QUICK = (
-    Phase("no-cluster", ("unit", "temporal"), processes=2, clusters=False),
-    Phase("admission-and-steps", ("api/admission", *(f"api/steps/test_{name}.py" for name in CORE_STEPS)), processes=1),
-    Phase("life-cycles", ("e2e/lifecycle",), processes=1),
-)
-REST = (
-    Phase("api", ("api",), processes=3, repeats=True),
-    Phase("whole-stack", ("e2e",), processes=2, repeats=True),
-    Phase("outages", ("e2e/bare", "e2e/outages"), processes=3, repeats=True),
-    Phase("chaos", ("e2e/chaos",), processes=1),
-    Phase("audit", ("e2e/audit",), processes=1),
-)
-TIERS = {"check": (PURE,), "quick": QUICK, "rest": REST, "all": (*QUICK, *REST)}
 
 
 @dataclass
@@ -83,14 +60,8 @@ class Results:
             ids.extend(getattr(other, name))
 
 
-def selection(phase: Phase) -> list[str]:
-    """The phase's folders, without the subfolders that have a phase of their own."""
-    others = [folder for other in (*QUICK, *REST) for folder in other.folders]
-    inner = [folder for folder in others if folder.startswith(tuple(f"{outer}/" for outer in phase.folders))]
-    return [*(f"tests/{folder}" for folder in phase.folders), *(f"--ignore=tests/{folder}" for folder in inner)]
-
-
 def read_report(report: Path, exit_code: int, phase: str) -> Results:
+    """A test that failed and then failed its cleanup is listed twice, as pytest counts it twice."""
     results = Results()
     for case in ElementTree.parse(report).iter("testcase") if report.exists() else ():
         test = f"{case.get('classname', '').replace('.', '/')}.py::{case.get('name')}"
@@ -102,39 +73,64 @@ def read_report(report: Path, exit_code: int, phase: str) -> Results:
             results.skipped.append(test)
         else:
             results.passed.append(test)
-    results.failed = list(dict.fromkeys(results.failed))  # a test and its cleanup may both fail
     if exit_code and not results.failed:
         results.failed.append(f"phase {phase}: pytest ended with {exit_code}")
     return results
 
 
-async def run_pytest(phase: Phase, *arguments: str) -> Results:
+def pytest_arguments(phase: Phase) -> list[str]:
+    paths = dict.fromkeys(f"tests/{path.partition('::')[0]}" for path in phase.paths)
+    arguments = [*paths, f"--phase={phase.name}", "--durations=10"]
+    if phase.splits_files:
+        arguments += ["--dist=load", "--maxschedchunk=1"]
+    else:
+        arguments += ["--dist=loadfile", "--no-loadscope-reorder"]
+    return [*arguments, *phase.options]
+
+
+async def run_pytest(phase: Phase, *arguments: str) -> tuple[Results, int]:
+    """Returns the results and pytest's exit code."""
     report = CACHE / phase.name / "report.xml"
     report.unlink(missing_ok=True)
-    # Limits the threads of the Temporal servers. A phase on clusters may build programs, which needs all cores.
-    variables = {**({} if phase.clusters else GO_RUNTIME), **os.environ, "C5C3_STACK_TEST_INSTANCE": phase.instance}
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "pytest", *selection(phase), "-m", "not prove", *arguments,
-        "-o", f"cache_dir={report.parent}", f"--junitxml={report}",
-        env=variables,
-    )  # fmt: skip
     try:
-        return read_report(report, await process.wait(), phase.name)
+        async with shared_stack(phase.instance) if phase.shares_stack else nullcontext():
+            variables = {**os.environ, "C5C3_STACK_TEST_INSTANCE": phase.instance}
+            if not phase.clusters:
+                # Limits the threads of the Temporal servers. A phase on clusters may build programs on all cores.
+                variables = GO_RUNTIME | variables
+            process = await asyncio.create_subprocess_exec(
+                sys.executable, "-m", "pytest", *pytest_arguments(phase), *arguments,
+                "-o", f"cache_dir={report.parent}", f"--junitxml={report}",
+                env=variables,
+            )  # fmt: skip
+            try:
+                exit_code = await process.wait()
+            finally:
+                await process.wait()  # after Ctrl-C, pytest still cleans up
     finally:
-        await process.wait()
         await asyncio.gather(*(stack.down(name) for name in instances(phase.instance)))
+    return read_report(report, exit_code, phase.name), exit_code
 
 
-async def run_phase(phase: Phase) -> Results:
+async def run_phase(phase: Phase, *, keep_going: bool) -> Results:
+    if is_running(phase):
+        print("waiting until another run has finished this phase", flush=True)
+    async with alone(lock_of(phase)):
+        return await run_tests(phase, keep_going=keep_going)
+
+
+async def run_tests(phase: Phase, *, keep_going: bool) -> Results:
     await asyncio.gather(*(stack.down(name, forget=True) for name in instances(phase.instance)))
-    if phase.processes > 1:
-        first = await run_pytest(phase, "-n", str(phase.processes), "--dist", "loadfile", "--no-loadscope-reorder")
-    else:
-        first = await run_pytest(phase, "-v", "--no-header")  # a line for each file
-    if not (first.failed and phase.repeats):
+    arguments = [f"--numprocesses={phase.processes if phase.processes > 1 else 0}"]
+    if not keep_going:
+        arguments.append(f"--maxfail={MOST_FAILURES_ON_CLUSTERS if phase.clusters else MOST_FAILURES}")
+    first, exit_code = await run_pytest(phase, *arguments)
+    # With more failures or another exit code, pytest may have left tests out.
+    is_single_failure = len(first.failed) == 1 and exit_code == pytest.ExitCode.TESTS_FAILED
+    if not (is_single_failure and phase.repeats):
         return first
-    print(f"\n== {phase.name}: the {len(first.failed)} failed tests run once more", flush=True)
-    second = await run_pytest(phase, "--last-failed", "--last-failed-no-failures=none")
+    print(f"\n== {phase.name}: the failed test runs once more", flush=True)
+    second, _ = await run_pytest(phase, "--numprocesses=0", "--last-failed", "--last-failed-no-failures=none")
     return after_repeating(first, second)
 
 
@@ -162,67 +158,116 @@ def instances(prefix: str) -> list[str]:
     return sorted(folder.name for folder in (stack.home() / "instances").glob(f"{prefix}*"))
 
 
+def lock_of(phase: Phase) -> Path:
+    """A run holds this lock during the phase, because all checkouts of a user have the same instances."""
+    return stack.home() / "instances" / f".{phase.instance}.lock"
+
+
+def is_running(phase: Phase) -> bool:
+    if not lock_of(phase).exists():
+        return False
+    with lock_of(phase).open() as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
+
+
 async def clear_earlier_runs() -> None:
     """Stops the stacks of runs that were killed before they could."""
+    running = tuple(phase.instance for phase in PHASES.values() if is_running(phase))
     for name in instances(INSTANCES):
-        await stack.down(name)
+        if not name.startswith(running):
+            await stack.down(name)
     for name in instances("tests-"):
         pid = name.removeprefix("tests-")
         if pid.isdecimal() and not psutil.pid_exists(int(pid)):
             await stack.down(name, forget=True)
 
 
-async def run_tier(tier: str) -> Results:
-    results, phases = Results(), TIERS[tier]
-    if tier != "rest":
-        print("== static checks", flush=True)
-        for checked in await asyncio.gather(*map(run_check, CHECKS)):
-            results.add(checked)
-        if results.failed:
-            return results
-    if any(phase.clusters for phase in phases):
-        await clear_earlier_runs()
-        with shown() as progress:
-            await stack.provide_programs(progress)
-        print(
-            f"\nEach phase starts and stops its own servers. Logs of whole stacks stay in {stack.home() / 'instances'}."
-        )
-    for number, phase in enumerate(phases, 1):
-        print(f"\n== phase {number} of {len(phases)}: {phase.name}", flush=True)
-        results.add(await run_phase(phase))
+async def run_checks() -> Results:
+    results = Results()
+    for checked in await asyncio.gather(*map(run_check, CHECKS)):
+        results.add(checked)
     return results
 
 
+async def provide_programs() -> Results:
+    await clear_earlier_runs()
+    with shown() as progress:
+        await stack.provide_programs(progress)
+    print(f"Each phase starts and stops its own servers. Logs of whole stacks stay in {stack.home() / 'instances'}.")
+    return Results()
+
+
+async def run_phases(phases: Sequence[Phase], *, checks: bool, keep_going: bool) -> Results:
+    """Prints the time of each phase when it ends, and all times once more at the end."""
+    work: dict[str, Callable[[], Awaitable[Results]]] = {}
+    if checks:
+        work["checks"] = run_checks
+    if any(phase.clusters for phase in phases):
+        work["programs"] = provide_programs
+    for phase in phases:
+        work[phase.name] = partial(run_phase, phase, keep_going=keep_going)
+
+    results, times = Results(), dict.fromkeys(work, "not run")
+    for number, (name, run) in enumerate(work.items(), 1):
+        print(f"\n== {name} ({number} of {len(work)})", flush=True)
+        began = time.monotonic()
+        results.add(await run())
+        times[name] = duration(time.monotonic() - began)
+        print(f"== {name} took {times[name]}", flush=True)
+        if results.failed and not keep_going:
+            break
+    print("", *(f"{name:<20}{took:>12}" for name, took in times.items()), sep="\n")
+    return results
+
+
+def duration(seconds: float) -> str:
+    minutes, rest = divmod(round(seconds), 60)
+    return f"{minutes} min {rest} s"
+
+
 def summary(results: Results, seconds: float) -> str:
+    failed = dict.fromkeys(results.failed)
     lines = [f"passed only at the second try: {test}" for test in results.repeated]
-    lines += [f"failed: {test}" for test in results.failed]
-    counts = f"{len(results.passed)} passed, {len(results.failed)} failed, {len(results.skipped)} skipped"
+    lines += [f"failed: {test}" for test in failed]
+    counts = f"{len(results.passed)} passed, {len(failed)} failed, {len(results.skipped)} skipped"
     if results.limits:
         counts += f", {len(results.limits)} known limits"
     if results.repeated:
         counts += f", {len(results.repeated)} repeated"
-    minutes, rest = divmod(round(seconds), 60)
-    return "\n".join(["", *lines, f"{counts} in {minutes} min {rest} s"])
+    return "\n".join(["", *lines, f"{counts} in {duration(seconds)}"])
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.run", description=__doc__)
     parser.add_argument("tier", choices=TIERS)
-    tier = parser.parse_args().tier
+    parser.add_argument("phases", nargs="*", help="run only these phases, without the static checks")
+    parser.add_argument("--keep-going", action="store_true", help="run every test, however many fail")
+    given = parser.parse_args()
+    for name in given.phases:
+        if name not in PHASES:
+            parser.error(
+                f"there is no phase {name!r}; choose from {', '.join(each.name for each in TIERS[given.tier])}"
+            )
+    phases = [PHASES[name] for name in given.phases] or TIERS[given.tier]
+    checks = given.tier in ("check", "quick", "all") and not given.phases
     if sys.platform == "linux":
         # Inherited by all servers: a process that wakes up does not interrupt another, which saves context switches.
         with suppress(OSError):
             os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     began = time.monotonic()
     try:
-        results = asyncio.run(run_tier(tier))
-    except PartError as error:
+        results = asyncio.run(run_phases(phases, checks=checks, keep_going=given.keep_going))
+    except (PartError, LeakError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         print("\ninterrupted; fetched and built programs stay for the next run", file=sys.stderr)
         return 130
-    if tier == "quick":
+    if phases is QUICK and not results.failed:
         print("\n`make test-rest` has the longer tests.")
     print(summary(results, time.monotonic() - began))
     return 1 if results.failed else 0

@@ -32,9 +32,9 @@ jobs:
       - run: make test
 
   rest:
-    name: API servers, the whole stack and outages
+    name: Admission, life cycles, the manual, the upgrade and outages
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
         with:

@@ -132,7 +132,7 @@ async def up(
 
 
 async def provide_programs(progress: Progress = _silent) -> None:
-    """Fetches or builds every missing program without starting it."""
+    """Fetches or builds every missing program of the stack without starting it."""
 
     async def provide(name: str) -> None:
         _saying.set(lambda detail: progress(name, "preparing", detail))
@@ -142,7 +142,7 @@ async def provide_programs(progress: Progress = _silent) -> None:
             raise _no_room(name, error) from error
         progress(name, "ready", "")
 
-    missing = (name for name in programs.PROGRAMS if not programs.path(home(), name).exists())
+    missing = (name for name in programs.OF_THE_STACK if not programs.path(home(), name).exists())
     tasks = [asyncio.create_task(provide(name)) for name in missing]
     try:
         await asyncio.gather(*tasks)

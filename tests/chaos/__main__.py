@@ -17,7 +17,7 @@ from deploy.local import stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.parts import temporal
 from tests.chaos.run import Run
-from tests.support.stack.fixtures import PARTS, PRODUCT
+from tests.support.stack.session import PARTS, PRODUCT
 from tests.support.stack.stage import Stage
 from tests.support.stack.workers import second_worker
 

@@ -1,8 +1,6 @@
-"""Fixtures and ordering for the tests on the whole stack."""
+"""Fixtures for the tests on the whole stack."""
 
 from __future__ import annotations
-
-from pathlib import Path
 
 import pytest
 
@@ -10,13 +8,6 @@ from tests.support.stack.databases import estate
 from tests.support.stack.entries import catalog_entries
 from tests.support.stack.scene import staged
 from tests.support.stack.vhosts import bus_of
-
-SEARCH = Path(__file__).parent / "lifecycle" / "test_secrets.py"
-
-
-def pytest_collection_modifyitems(items):
-    """The search for secrets runs last, because it reads what the life cycles have left."""
-    items.sort(key=lambda item: item.path == SEARCH)
 
 
 @pytest.fixture

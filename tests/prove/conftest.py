@@ -1,8 +1,7 @@
-"""One instance of the stack for all long proofs, with the product on it; taken down at the end.
+"""The benchmarks' smaller stack with the product on it, which is stopped after each file that uses it.
 
 C5C3_PROVE_ORDERS    how many orders at once (200); a rehearsal takes 20
 C5C3_PROVE_SECONDS   how long "left alone" is (600)
-C5C3_PROVE_INSTANCE  the instance's name (prove)
 C5C3_PROVE_KEEP      set: the instance stays up
 """
 
@@ -18,13 +17,14 @@ import pytest
 from deploy.local import stack
 from deploy.local.part import Stack
 from tests.bench.__main__ import PARTS
+from tests.support.stack.fixtures import instance
 
 ORDERS = int(os.environ.get("C5C3_PROVE_ORDERS", "200"))
 SECONDS = float(os.environ.get("C5C3_PROVE_SECONDS", "600"))
-INSTANCE = os.environ.get("C5C3_PROVE_INSTANCE", "prove")
+INSTANCE = f"{instance()}-own"
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def here() -> Iterator[Stack]:
     """The stack, up."""
     yield asyncio.run(stack.up(INSTANCE, PARTS))

@@ -29,7 +29,7 @@ _BEGIN = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
 _READERS = ("activities.", "workflows.", "tests.")
 
 
-class _Clock(selectors.DefaultSelector):
+class Clock(selectors.DefaultSelector):
     """The loop's selector. With nothing to read, it advances the clock by the timeout."""
 
     def __init__(self) -> None:
@@ -48,10 +48,10 @@ class _Clock(selectors.DefaultSelector):
         return ready
 
 
-class _Loop(asyncio.SelectorEventLoop):
+class Loop(asyncio.SelectorEventLoop):
     """A loop without threads whose clients and servers are connected directly."""
 
-    def __init__(self, clock: _Clock) -> None:
+    def __init__(self, clock: Clock) -> None:
         super().__init__(clock)
         self._listeners: dict[int, tuple[asyncio.Server, Any]] = {}
 
@@ -102,15 +102,15 @@ def virtual(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., Non
 
 def run(story: Coroutine[Any, Any, Answer]) -> Answer:
     """Runs a coroutine to completion on its own loop and clock."""
-    clock = _Clock()
-    loop = _Loop(clock)
+    clock = Clock()
+    loop = Loop(clock)
     connections = mock.patch.object(aiohappyeyeballs, "start_connection", loop.connect_directly)
-    with _read_from(clock), connections, asyncio.Runner(loop_factory=lambda: loop) as runner:
+    with read_from(clock), connections, asyncio.Runner(loop_factory=lambda: loop) as runner:
         return runner.run(story)
 
 
 @contextlib.contextmanager
-def _read_from(clock: _Clock) -> Iterator[None]:
+def read_from(clock: Clock) -> Iterator[None]:
     """Points `time.monotonic` and `datetime.now` at the clock, in the product and its tests."""
 
     class Datetime(datetime.datetime):

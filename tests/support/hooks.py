@@ -1,6 +1,6 @@
 """A connection with hooks to delay a request, lose its response or act just before it.
 
-The requests are real. The test controls only their timing and their responses.
+The requests reach the cluster unchanged. The test controls only their timing and their responses.
 """
 
 from __future__ import annotations
@@ -41,9 +41,15 @@ class Meddled(Cluster):
 
     def __init__(self, inner: Cluster) -> None:
         super().__init__(inner.name, inner.connection.transport)
+        # A second set of hooks replaces the first.
+        self._inner = inner._inner if isinstance(inner, Meddled) else inner
         self.calls: list[Call] = []
         self.before: Hook | None = None
         self.after: Hook | None = None
+
+    async def close(self) -> None:
+        await self.watches.close()
+        await self._inner.close()
 
     async def _request(
         self,
@@ -64,7 +70,7 @@ class Meddled(Cluster):
         if self.before is not None:
             await self.before(call)
         self.calls.append(call)
-        answer = await super()._request(
+        answer = await self._inner._request(
             method,
             kind,
             namespace,
@@ -85,7 +91,7 @@ class Meddled(Cluster):
         if self.before is not None:
             await self.before(call)
         self.calls.append(call)
-        async for event in super().watch(kind, *args, **options):
+        async for event in self._inner.watch(kind, *args, **options):
             yield event
 
     def sent(self) -> list[str]:

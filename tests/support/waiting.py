@@ -6,6 +6,7 @@ import asyncio
 import inspect
 import time
 from collections.abc import Callable
+from datetime import UTC, datetime
 from typing import Any
 
 from temporalio.client import WorkflowHandle
@@ -50,4 +51,4 @@ async def reconciled(handle: WorkflowHandle[Any, Any]) -> None:
 
 async def next_second() -> None:
     """Waits until the clock shows another second, because Kubernetes stores times in whole seconds."""
-    await asyncio.sleep(1.01 - time.time() % 1)
+    await asyncio.sleep(1.01 - datetime.now(UTC).timestamp() % 1)

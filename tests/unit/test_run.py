@@ -1,24 +1,96 @@
-"""The phases of `make test-all` run every test file once, and a repeated test is never hidden."""
+"""Every test has one phase, a failing run stops early, and a repeated test is never hidden."""
 
+import pytest
+
+from deploy.local import stack
+from deploy.local.files import alone
 from tests import ROOT, run
+from tests.phases import PHASES, PROVE, QUICK, REST, Phase
+from tests.support.pages import rows
+
+FAILS = "def test_{}(): assert False\n"
+FAILS_ONCE = (
+    "def test_flaky():\n    with open('tries', 'a') as tries:\n        assert tries.write('x') < tries.tell()\n"
+)
 
 
-def files_of(phase):
-    arguments = run.selection(phase)
-    ignored = [ROOT / each.removeprefix("--ignore=") for each in arguments if each.startswith("--")]
-    chosen = [ROOT / each for each in arguments if not each.startswith("--")]
-    assert all(path.exists() for path in chosen)
-    found = [file for path in chosen for file in ([path] if path.is_file() else path.rglob("test_*.py"))]
-    return [file for file in found if not any(file.is_relative_to(path) for path in ignored)]
+def phases_of(test, *markers):
+    return [phase for phase in PHASES.values() if phase.has(test, markers) and not phase.borrows]
 
 
-def test_every_file_outside_prove_is_in_exactly_one_phase():
-    files = [file for file in (ROOT / "tests").rglob("test_*.py") if not file.is_relative_to(ROOT / "tests" / "prove")]
-    assert sorted(file for phase in run.TIERS["all"] for file in files_of(phase)) == sorted(files)
+@pytest.mark.parametrize("markers", [(), ("prove",), ("alone",), ("in_memory",), ("prove", "alone")], ids=str)
+def test_a_new_test_in_any_file_has_exactly_one_phase(markers):
+    for file in (ROOT / "tests").rglob("test_*.py"):
+        (phase,) = phases_of(f"{file.relative_to(ROOT / 'tests')}::test_new", *markers)
+        assert phase in PROVE or "prove" not in markers, file
+        assert not (phase.shares_stack and ("alone" in markers or "outages" in file.parts)), file
 
 
-def test_quick_test_tier_retries_no_test_and_runs_one_stack_at_a_time():
-    assert [phase for phase in run.TIERS["quick"] if phase.repeats or (phase.clusters and phase.processes > 1)] == []
+def test_every_path_of_a_phase_exists():
+    """Otherwise a renamed test would leave CI unnoticed, and fall to `make prove`."""
+    for phase in PHASES.values():
+        for path in phase.paths:
+            file, _, name = path.partition("::")
+            assert (ROOT / "tests" / file).exists(), path
+            assert not name or f"def {name}(" in (ROOT / "tests" / file).read_text(), path
+
+
+def test_the_contributors_guide_lists_the_phases_in_their_order():
+    section = (ROOT / "CONTRIBUTING.md").read_text().partition("### Phases")[2].partition("\n#")[0]
+    _, _, *listed = (name.strip("`") for *_, name, _ in rows(section))
+    assert listed == [phase.name for phase in (*QUICK, *REST, *PROVE)]
+
+
+@pytest.fixture
+def phase_with(tmp_path, monkeypatch):
+    """Returns a phase of a small suite of its own, with the given source."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("C5C3_STACK_HOME", str(tmp_path))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setenv("PYTEST_PLUGINS", "xdist.plugin")
+    (tmp_path / "tests").mkdir()
+    (tmp_path / "conftest.py").write_text("def pytest_addoption(parser): parser.addoption('--phase')")
+
+    def phase(name, source, **fields):
+        (tmp_path / "tests" / f"test_{name}.py").write_text(source)
+        return Phase(name, (f"test_{name}.py",), **fields)
+
+    return phase
+
+
+@pytest.mark.parametrize(("keep_going", "failed"), [(False, 2), (True, 3)])
+async def test_phase_on_clusters_stops_at_its_second_failure_and_repeats_nothing(phase_with, keep_going, failed):
+    phase = phase_with("broken", FAILS_ONCE + FAILS.format("second") + FAILS.format("third"), repeats=True)
+    results = await run.run_phase(phase, keep_going=keep_going)
+    assert (len(results.failed), results.passed) == (failed, [])
+
+
+@pytest.mark.parametrize(("repeats", "counts"), [(True, (1, 0)), (False, (0, 1))])
+async def test_single_failure_is_repeated_only_in_a_phase_that_repeats(phase_with, repeats, counts):
+    results = await run.run_phase(phase_with("flaky", FAILS_ONCE, repeats=repeats), keep_going=False)
+    assert (len(results.repeated), len(results.failed)) == counts
+
+
+def test_neither_make_test_nor_make_prove_repeats_a_test():
+    assert [phase.name for phase in (*QUICK, *PROVE) if phase.repeats] == []
+
+
+async def test_failed_phase_ends_the_run_and_the_later_phases_are_named(phase_with, capsys):
+    phases = [phase_with(name, FAILS.format("it"), clusters=False) for name in ("first", "later")]
+    results = await run.run_phases(phases, checks=False, keep_going=False)
+    assert results.failed == ["tests/test_first.py::test_it"]
+    assert capsys.readouterr().out.splitlines()[-1].split() == ["later", "not", "run"]
+
+
+async def test_a_new_run_stops_the_stacks_of_a_killed_run_and_spares_a_running_phase(tmp_path, monkeypatch):
+    monkeypatch.setenv("C5C3_STACK_HOME", str(tmp_path))
+    running, killed = PHASES["outages"], PHASES["operations"]
+    marks = [stack.open_stack(f"{phase.instance}-gw0").folder / "run" / "up" for phase in (running, killed)]
+    for file in (*marks, run.lock_of(killed)):
+        file.touch()
+    async with alone(run.lock_of(running)):
+        await run.clear_earlier_runs()
+    assert [mark.exists() for mark in marks] == [True, False]
 
 
 def test_test_that_passes_only_at_the_second_try_is_named_in_the_summary():

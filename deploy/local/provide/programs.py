@@ -159,6 +159,7 @@ PROGRAMS = {
         installed=Installed("helm version --short", (3, 17), (4, 0)),
     ),
 }
+OF_THE_STACK = tuple(name for name in PROGRAMS if name not in ("collector", "helm"))
 
 
 def key(program: Program, modules: Path = MODULES) -> str:

@@ -344,6 +344,7 @@ async def test_account_with_roles_reports_a_korc_that_lacks_role_assignments_and
 
 
 @pytest.mark.row("S20", "A15")
+@pytest.mark.real_server
 async def test_refused_role_still_leaves_user_and_project_ids_in_the_status(registered: Registered) -> None:
     """K-ORC limits names to 64 bytes, but the order's schema does not. Existing children are still reported."""
     ref = await ordered(registered, roles=[])
@@ -360,6 +361,7 @@ async def test_refused_role_still_leaves_user_and_project_ids_in_the_status(regi
     }  # fmt: skip
 
 
+@pytest.mark.real_server
 async def test_error_names_the_child_that_the_api_server_refuses(registered: Registered) -> None:
     ref = await ordered(registered, project={"name": "p" * 65, "create": False})
     with pytest.raises(ApplicationError) as caught:

@@ -22,7 +22,7 @@ from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput
 
-pytestmark = pytest.mark.row("P14")
+pytestmark = [pytest.mark.real_server, pytest.mark.row("P14")]
 
 
 @pytest.fixture(autouse=True)

@@ -69,6 +69,7 @@ async def both(ordering: Ordering, ref: OrderRef) -> tuple[str, str]:
 
 
 @pytest.mark.row("M02")
+@pytest.mark.real_server
 async def test_unassigned_namespace_causes_only_a_read_of_the_plane_and_a_status_write(ordering: Ordering) -> None:
     world = ordering.world
     await ordering.plane(assigned=False)
@@ -151,6 +152,7 @@ async def test_order_waits_for_a_missing_or_unready_mariadb_server(ordering: Ord
 
 @pytest.mark.row("M08")
 @pytest.mark.parametrize("schema", ["MySQL", "information_schema", "PERFORMANCE_SCHEMA", "sys"])
+@pytest.mark.real_server
 async def test_reserved_schemas_are_refused_and_nothing_is_written(ordering: Ordering, schema: str) -> None:
     await ordering.plane()
     ref = await ordering.order(databaseName=schema)
@@ -164,6 +166,7 @@ async def test_reserved_schemas_are_refused_and_nothing_is_written(ordering: Ord
     assert ordering.openbao.calls == []
 
 
+@pytest.mark.real_server
 async def test_first_reconciliation_writes_each_object_once_and_the_second_writes_nothing(ordering: Ordering) -> None:
     world = ordering.world
     await ordering.plane()
@@ -248,6 +251,7 @@ async def test_lost_openbao_response_does_not_turn_our_new_schema_into_a_collisi
 
 
 @pytest.mark.row("M09")
+@pytest.mark.real_server
 async def test_ownership_of_the_schema_is_not_checked_for_an_order_that_predates_claims(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready(deletionPolicy="Delete")
@@ -429,6 +433,7 @@ async def test_all_databases_are_listed_only_for_an_order_without_its_own_databa
     assert set(listed) == {f"{manifests.prefix(ref)}database"}
 
 
+@pytest.mark.real_server
 async def test_a_new_order_reads_no_database_of_another_order(
     ordering: Ordering, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -499,6 +504,7 @@ async def test_edited_deletion_policy_is_copied_to_the_database_child(ordering: 
 
 
 @pytest.mark.row("M21")
+@pytest.mark.real_server
 async def test_ca_certificate_is_delivered_only_while_tls_is_enabled(ordering: Ordering) -> None:
     world = ordering.world
 
@@ -823,6 +829,7 @@ async def test_teardown_revokes_a_second_time_for_credentials_fetched_meanwhile(
 
 
 @pytest.mark.row("M25")
+@pytest.mark.real_server
 async def test_missing_database_crd_blocks_deletion_only_if_the_plane_issues_credentials(ordering: Ordering) -> None:
     """A plane that issues no credentials may lack mariadb-operator. For other planes the absence may be brief."""
     far: dict[str, Any] = {"services": {"keystone": {"mode": "Managed", "targetClusterRef": {"name": TARGET}}}}
@@ -949,6 +956,7 @@ async def test_order_with_a_name_too_long_for_a_label_is_released_at_once(orderi
     assert ordering.openbao.calls == []
 
 
+@pytest.mark.real_server
 async def test_order_is_not_ready_until_its_dropped_database_user_is_replaced(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
@@ -988,5 +996,6 @@ async def test_deletion_removes_the_openbao_role_left_by_an_interrupted_login_ch
     assert ordering.openbao.roles == {}
 
 
+@pytest.mark.real_server
 async def test_new_order_has_observed_generation_minus_one(ordering: Ordering) -> None:
     assert await ordering.status(await ordering.order()) == {"observedGeneration": -1}

@@ -13,6 +13,7 @@ from workflows.reconcile.payloads import State
 
 
 @pytest.mark.row("P06")
+@pytest.mark.real_server
 async def test_unassigned_namespace_causes_only_a_read_of_the_plane_and_a_status_write(world: World) -> None:
     await world.plane(assigned=False)
     ref = await world.order()
@@ -43,6 +44,7 @@ async def test_assignment_for_another_cluster_does_not_admit_the_order(world: Wo
 
 
 @pytest.mark.row("P06")
+@pytest.mark.real_server
 async def test_withdrawn_assignment_freezes_the_order_and_leaves_its_project_unchanged(world: World) -> None:
     await world.plane()
     ref = await world.ready()

@@ -17,6 +17,8 @@ from workflows.api.controlplane import ControlPlane
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen, StepInput
 
+pytestmark = pytest.mark.real_server
+
 REF = OrderRef(kind="KeystoneProject", cluster="", namespace="team-a", name="measured")
 PLANE = ControlPlane.model_validate({
     "metadata": {"name": "cp", "namespace": "openstack", "uid": "u"},

@@ -35,6 +35,7 @@ async def lawless(world: World) -> AsyncIterator[World]:
         yield world
 
 
+@pytest.mark.real_server
 async def test_name_of_63_bytes_works_and_longer_names_are_refused_at_admission(world: World) -> None:
     await world.plane()
     for name in ("x" * 64, "x" * 253):
@@ -47,6 +48,7 @@ async def test_name_of_63_bytes_works_and_longer_names_are_refused_at_admission(
     assert await world.names() == []
 
 
+@pytest.mark.real_server
 async def test_overlong_name_that_passed_admission_reports_an_error_and_is_deleted_at_once(lawless: World) -> None:
     world = lawless
     audit = Audit(world.stack)
@@ -69,6 +71,7 @@ async def test_overlong_name_that_passed_admission_reports_an_error_and_is_delet
     assert writes(await audit.asked(world.plane_ns)) == []
 
 
+@pytest.mark.real_server
 async def test_overlong_cluster_name_is_reported_is_not_polled_and_does_not_block_deletion(world: World) -> None:
     await world.plane()
     long, fits = "c" * 64, "d" * 63

@@ -97,6 +97,7 @@ async def test_unreadable_plane_is_retried_then_reported_and_never_counts_as_mis
         assert seen.refused == ()
 
 
+@pytest.mark.real_server
 async def test_order_on_an_unregistered_cluster_is_skipped(world: World) -> None:
     audit = Audit(world.stack)
     ref = OrderRef(kind="KeystoneProject", cluster="nowhere", namespace=world.order_ns, name="reporting")
@@ -213,6 +214,7 @@ async def test_wiped_status_is_not_ready_until_a_reconciliation_restores_it(worl
     assert (await world.conditions(ref))["Ready"]["status"] == "True"
 
 
+@pytest.mark.real_server
 async def test_status_is_not_written_onto_a_changed_deleted_or_recreated_order(world: World) -> None:
     await world.plane()
     ref = await world.order()
@@ -241,6 +243,7 @@ async def test_status_is_not_written_onto_a_changed_deleted_or_recreated_order(w
 # -- release ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.real_server
 async def test_release_writes_nothing_when_our_finalizer_is_not_there(world: World) -> None:
     ref = await world.order(finalizers=("example.org/hold",))
     await world.delete(ref)
@@ -256,6 +259,7 @@ async def test_release_writes_nothing_when_our_finalizer_is_not_there(world: Wor
 
 
 @pytest.mark.row("S28")
+@pytest.mark.real_server
 async def test_missing_controlplane_crd_releases_no_finalizer(world: World) -> None:
     await world.plane()
     ref = await world.ready()
@@ -312,6 +316,7 @@ async def _restore(world: World, live: dict[str, Any]) -> None:
 
 
 @pytest.mark.row("S28")
+@pytest.mark.real_server
 async def test_unserved_order_kind_is_an_error_and_never_counts_as_a_deleted_order(world: World) -> None:
     ref = OrderRef(kind="KeystoneProject", cluster="", namespace=world.order_ns, name="reporting")
     meddled = Meddled(world.clusters.management)
@@ -367,6 +372,7 @@ async def waiting(world: World, ref: OrderRef) -> Wait:
     )  # fmt: skip
 
 
+@pytest.mark.real_server
 async def test_poll_writes_nothing_and_returns_the_delay_until_the_next_poll(world: World) -> None:
     await world.plane()
     ref = await world.order()

@@ -35,6 +35,7 @@ def only_status(asked: list[str]) -> bool:
 
 
 @pytest.mark.parametrize("where", ["order", "plane"])
+@pytest.mark.real_server
 async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(world: World, where: str) -> None:
     await world.plane()
     ref = await world.order()
@@ -58,6 +59,7 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(world: Wor
 
 
 @pytest.mark.parametrize("where", ["order", "plane"])
+@pytest.mark.real_server
 async def test_paused_order_gets_status_updates_but_is_neither_repaired_nor_torn_down(world: World, where: str) -> None:
     await world.plane()
     ref = await world.ready()

@@ -189,6 +189,7 @@ async def test_name_too_long_for_korc_is_refused_with_the_limit(world: World) ->
 
 
 @pytest.mark.row("P04")
+@pytest.mark.real_server
 async def test_child_refused_by_the_api_server_raises_an_error_instead_of_returning_a_verdict(world: World) -> None:
     await world.plane()
     ref = await world.order()
@@ -200,6 +201,7 @@ async def test_child_refused_by_the_api_server_raises_an_error_instead_of_return
         await run(world.steps.provision_project, inputs.model_copy(update={"plane": elsewhere}))
 
 
+@pytest.mark.real_server
 async def test_an_existing_project_is_a_collision_and_nothing_is_written_over_it(world: World) -> None:
     await world.plane()
     ref = await world.order()
@@ -601,6 +603,7 @@ async def _overruled(world: World) -> AsyncIterator[None]:
             await world.admin.delete(kind, "", name, live["metadata"]["uid"])
 
 
+@pytest.mark.real_server
 async def test_field_that_a_policy_keeps_reverting_is_reported_after_three_writes(world: World) -> None:
     """Regression test: every reconciliation made twelve writes, and the order reported nothing."""
     await world.plane()

@@ -78,6 +78,7 @@ def referring(ref: OrderRef, world: World, kind: str, project: str, plane: str =
 
 
 @pytest.mark.parametrize("cluster", ["", TARGET])
+@pytest.mark.real_server
 async def test_deletion_waits_for_referring_assignments_and_then_for_credentials(world: World, cluster: str) -> None:
     await world.plane()
     ref = await world.ready(cluster=cluster)

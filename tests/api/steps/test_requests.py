@@ -8,6 +8,8 @@ from tests.support.audit import WRITES, Audit, writes
 from tests.support.world import TARGET, World, retried, run
 from workflows.keystoneproject import reasons
 
+pytestmark = pytest.mark.real_server
+
 
 @pytest.mark.parametrize("cluster", ["", TARGET])
 async def test_order_becomes_ready_within_16_api_requests(world: World, cluster: str) -> None:

@@ -84,6 +84,7 @@ async def test_missing_plane_is_reported_on_the_account_but_not_the_omitted_cata
 
 
 @pytest.mark.row("S05", "S06")
+@pytest.mark.real_server
 async def test_unlisted_namespace_gets_no_children_and_a_message_naming_the_planes_field(
     registered: Registered,
 ) -> None:
@@ -127,6 +128,7 @@ async def test_planes_own_namespace_and_its_service_namespaces_are_allowed(regis
 
 
 @pytest.mark.row("S08", "S27")
+@pytest.mark.real_server
 async def test_unready_admin_credential_makes_the_order_wait_and_keeps_its_status_fields(
     registered: Registered,
 ) -> None:
@@ -224,6 +226,7 @@ async def stored_before_the_rules(registered: Registered, name: str) -> OrderRef
 
 
 @pytest.mark.parametrize("length", [63, 64, 210])
+@pytest.mark.real_server
 async def test_name_too_long_for_a_label_is_reported_creates_nothing_and_is_deleted_at_once(
     registered: Registered, length: int
 ) -> None:
@@ -264,6 +267,7 @@ async def pause(registered: Registered, ref: OrderRef, where: str, value: str | 
 
 @pytest.mark.row("P16")
 @pytest.mark.parametrize("where", ["order", "plane"])
+@pytest.mark.real_server
 async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(registered: Registered, where: str) -> None:
     await registered.plane()
     ref = await registered.order()

@@ -223,6 +223,7 @@ async def test_adopt_does_not_take_over_resources_of_another_order_that_has_no_c
 # -- cost -------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.real_server
 async def test_second_order_opens_no_new_watches(registered: Registered, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 15.0)
     monkeypatch.setattr("activities.clients.kube.watches._SILENT_SECONDS", 600)
@@ -236,6 +237,7 @@ async def test_second_order_opens_no_new_watches(registered: Registered, monkeyp
 
 
 @pytest.mark.row("S12")
+@pytest.mark.real_server
 async def test_foreign_secret_under_the_source_secrets_name_is_not_written(
     registered: Registered, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -279,6 +281,7 @@ async def test_a_new_order_leaves_foreign_objects_with_the_names_of_its_children
 
 
 @pytest.mark.row("S22", "S25")
+@pytest.mark.real_server
 async def test_ready_order_is_checked_read_only_with_no_writes_or_watches(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
@@ -377,7 +380,6 @@ async def killed_at(registered: Registered, ref: OrderRef, at: int, moment: str)
     return False
 
 
-@pytest.mark.long
 @pytest.mark.row("A11", "S14")
 @pytest.mark.parametrize("moment", ["before", "after"])
 async def test_worker_killed_at_any_write_loses_and_duplicates_nothing(
@@ -685,6 +687,7 @@ async def a_registration_of_the_reference(registered: Registered) -> tuple[Order
 
 @pytest.mark.row("S30")
 @pytest.mark.parametrize("known", [True, False], ids=["with its status", "without its status"])
+@pytest.mark.real_server
 async def test_order_from_cobaltcore_is_taken_over_by_writing_only_owner_references(
     registered: Registered, known: bool
 ) -> None:

@@ -54,6 +54,7 @@ async def test_missing_plane_consent_or_admin_credential_is_reported_on_every_co
 
 
 @pytest.mark.row("U08")
+@pytest.mark.real_server
 async def test_overlong_order_or_cluster_name_is_reported_and_does_not_block_deletion(tenant: Tenant) -> None:
     world, long = tenant.world, "x" * 64
     async with without_rules(world, KEYSTONE_USER):
@@ -72,6 +73,7 @@ async def test_overlong_order_or_cluster_name_is_reported_and_does_not_block_del
 
 @pytest.mark.row("U27", "U28", "R15", "R20", "R24", "AC22", "AC27", "AC29")
 @every_kind
+@pytest.mark.real_server
 async def test_order_from_cobaltcore_is_taken_over_and_can_be_torn_down_while_frozen(tenant: Tenant, kind: str) -> None:
     world, order = tenant.world, await given.order_of(tenant, kind)
     before = await order.status()

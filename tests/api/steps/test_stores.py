@@ -60,6 +60,7 @@ async def test_store_that_cannot_be_looked_up_does_not_count_as_gone(registered:
     assert not await stores.is_stranded(registered.world.clusters.management, found_by_labels)
 
 
+@pytest.mark.real_server
 async def test_store_without_login_data_counts_as_gone_in_a_terminating_namespace(registered: Registered) -> None:
     """The login data cannot be re-created there, so the namespace would never finish terminating."""
     world = registered.world

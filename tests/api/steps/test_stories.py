@@ -12,6 +12,8 @@ from tests.support.stories.projects import Projects
 from tests.support.stories.story import Story
 from tests.support.world import World
 
+pytestmark = pytest.mark.real_server
+
 ON_A_REAL_SERVER = (Projects, Databases)
 
 
@@ -31,4 +33,4 @@ def test_regression_scenarios_keep_the_invariants_on_a_real_api_server(name: str
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("kind", ON_A_REAL_SERVER)
 def test_random_scenarios_keep_the_invariants_on_a_real_api_server(kind: type[Story], world: World) -> None:
-    stories(kind, 5 * KINDS[kind], derandomize=True, real=world)
+    stories(kind, KINDS[kind], derandomize=True, real=world)

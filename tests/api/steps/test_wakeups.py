@@ -34,6 +34,8 @@ from workflows.api.kinds import (
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
+pytestmark = pytest.mark.real_server
+
 
 @asynccontextmanager
 async def signals_of(tenant: Tenant, folder: Path) -> AsyncIterator[Mine]:

@@ -28,7 +28,7 @@ from worker.settings import ConnectionSettings
 from workflows.keystoneproject import reasons
 from workflows.reconcile.order import CHANGED, OrderRef
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(420)]
+pytestmark = pytest.mark.timeout(420)
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from tests.support.waiting import until
 from workflows.reconcile.order import CHANGED
 from workflows.run.loop import MANY_SIGNALS
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(420)]
+pytestmark = pytest.mark.timeout(420)
 
 
 @pytest.mark.prove

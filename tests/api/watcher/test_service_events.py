@@ -45,7 +45,7 @@ from workflows.keystoneservice.manifests import ServiceOrder, prefix
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
 
-pytestmark = [pytest.mark.long, pytest.mark.row("S21")]
+pytestmark = pytest.mark.row("S21")
 RATES = Rates(fold=0.2, fold_child=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)
 WHEN = "2026-11-30T00:00:00Z"
 

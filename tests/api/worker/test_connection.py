@@ -6,8 +6,6 @@ import asyncio
 import uuid
 from pathlib import Path
 
-import pytest
-
 from deploy.local import authority, kube
 from deploy.local.authority import Pair
 from deploy.local.part import Stack
@@ -18,7 +16,6 @@ from tests.support.worker.program import Program, free_port
 __all__ = ["ca", "client", "front", "other"]  # fixtures
 
 
-@pytest.mark.long
 async def test_worker_and_watcher_pick_up_temporal_credentials_rotated_on_disk(
     api_stack: Stack, front: Front, ca: Pair, other: Pair, client: Pair, tmp_path: Path
 ) -> None:

@@ -1,13 +1,12 @@
 """Proves that rights are minimal, from the audit logs of the API servers and OpenBao over a whole test run.
 
-Every granted right is used, every used right is granted, and every refusal was provoked by a test. Only the whole suite
-uses all rights, so `make test-all` runs this last, on the logs that its phases have left.
+Every granted right is used, every used right is granted, and every refusal was provoked by a test. No single phase
+uses all rights, so `make test-rest` runs this last, on the logs that its phases have left.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -15,23 +14,15 @@ from datetime import datetime
 
 import pytest
 
-from deploy.local import stack
 from deploy.local.part import Stack
 from deploy.local.parts import openbao, operator
 from deploy.local.parts.crds import load
-from tests.run import INSTANCES, instances
 from tests.support.audit import Request, requests
 from tests.support.deploy.helm import DEPLOY
 from tests.support.stack.stage import was_provoked
 from workflows.registry import REGISTRY
 
-pytestmark = [
-    pytest.mark.timeout(1800),
-    pytest.mark.skipif(
-        not os.environ.get("C5C3_STACK_TEST_INSTANCE", "").startswith(INSTANCES),
-        reason="it audits a run of `make test-all`",
-    ),
-]
+pytestmark = pytest.mark.timeout(1800)
 
 CLUSTERS = ("management", "target")
 # Asked for on clusters that run OwnerReferencesPermissionEnforcement; the local stack's do not.
@@ -43,7 +34,7 @@ EVERYBODY = ("selfsubjectreviews", "selfsubjectaccessreviews", "selfsubjectrules
 """Resources that every ServiceAccount may use."""
 REFUSED = (401, 403)
 """Any other status, including 404, shows that the right was used."""
-HINT = "granted and never used on this instance; `make test-all` uses every right"
+HINT = "granted and never used: remove the right, or name a test that uses it in tests/phases.py"
 
 
 @dataclass(frozen=True, order=True)
@@ -78,12 +69,6 @@ def granted(cluster: str) -> set[Right]:
         for resource in rule["resources"]
         for verb in rule["verbs"]
     }
-
-
-@pytest.fixture(scope="module")
-def stacks() -> list[Stack]:
-    """Every instance on which tests of this run have served orders."""
-    return [stack.existing(name) for name in instances(INSTANCES)]
 
 
 @pytest.fixture(scope="module")

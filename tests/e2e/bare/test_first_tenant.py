@@ -39,7 +39,7 @@ from tests.support.stack.shell import Shell
 from tests.support.stack.stage import Stage, until
 from tests.support.standalone import Run
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.timeout(1200)
 
 PAGE = ROOT / "docs" / "tutorials" / "platform.md"
 INSTALL = ROOT / "docs" / "how-to" / "install.md"

@@ -21,7 +21,7 @@ from tests.support.stack.stage import Stage, unique
 from workflows.api.openbao import Bao
 from workflows.mariadbdatabase.schema import role, same_role
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 
 
 class Teller:

@@ -27,6 +27,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 
 @pytest.mark.row("M11")
+@pytest.mark.alone
 async def test_drifted_openbao_role_is_repaired_once(real_stack: Stage, ground: Estate) -> None:
     order = await ground.database(unique("repaired")).place()
     await order.is_ready()
@@ -126,6 +127,7 @@ async def test_of_two_orders_for_one_schema_exactly_one_gets_it(ground: Estate) 
 
 
 @pytest.mark.row("M03")
+@pytest.mark.alone
 async def test_withdrawn_assignment_freezes_the_order_but_deletion_still_works(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("frozen")).place()

@@ -63,6 +63,7 @@ async def test_deletion_follows_the_policy_even_if_it_was_edited_in_the_same_sec
 
 
 @pytest.mark.row("M26")
+@pytest.mark.alone
 async def test_without_the_client_certificate_teardown_leaves_the_role_and_logs_it(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("bare")).place()
@@ -148,6 +149,7 @@ async def test_nothing_is_written_for_a_paused_order_and_its_deletion_waits(real
 
 
 @pytest.mark.row("M23", "M25")
+@pytest.mark.alone
 async def test_a_failed_revocation_keeps_the_role_and_the_children(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("leased")).place()

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.stack.scene import Scene, place_of
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(900)]
 
 
 async def test_list_has_a_line_for_each_order_on_every_cluster(scene: Scene) -> None:

@@ -30,6 +30,7 @@ pytestmark = pytest.mark.timeout(900)
 
 
 @pytest.mark.row("M01", "M10", "M11", "M14", "M17")
+@pytest.mark.alone
 async def test_order_gets_a_schema_and_a_credential_limited_to_that_schema(real_stack: Stage) -> None:
     async with estate(real_stack) as ground:
         order, other = ground.database(unique("reports")), ground.database(unique("reports"), namespace="team-b")
@@ -172,6 +173,7 @@ async def test_taken_or_reserved_schema_is_refused_without_naming_its_owner(real
 
 
 @pytest.mark.row("M23", "M24", "B01")
+@pytest.mark.alone
 async def test_teardown_revokes_leases_before_deleting_children_and_retain_keeps_the_schema(
     real_stack: Stage, ground: Estate
 ) -> None:

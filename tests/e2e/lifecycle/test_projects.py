@@ -82,6 +82,7 @@ async def test_order_on_a_target_cluster_has_its_children_on_the_management_clus
 
 
 @pytest.mark.row("P02")
+@pytest.mark.alone
 async def test_reserved_names_are_refused_in_any_case_or_accent(real_stack: Stage, place: Place) -> None:
     services = [f"service-{name}" for name in ("glance", "placement", "barbican", "neutron", "cinder", "nova")]
     spellings = ["ADMIN", "àdmin", "SERVICE-GLANCE", "service-glancé", unicodedata.normalize("NFD", "service-nóva")]

@@ -23,7 +23,7 @@ from tests.support.stack.stage import ORDERS, Order, Stage
 from watcher.settings import WatcherSettings
 from watcher.uninstall import orders_left
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(2400)]
+pytestmark = pytest.mark.timeout(2400)
 Place = Callable[..., Order]
 RELEASE, _ = RELEASES["management"]
 CRDS = "customresourcedefinitions.apiextensions.k8s.io"

@@ -82,7 +82,7 @@ async def exactly_one_of_everything(service: Service, generation: int) -> None:
     assert "rror" not in str(said), "an error is left in the conditions"
 
 
-@pytest.mark.prove  # `make test-all` kills the worker at each write on API servers, and at random in its chaos run
+@pytest.mark.prove
 @pytest.mark.row("T09", "A11")
 async def test_a_worker_killed_at_any_step_loses_and_duplicates_nothing(real_stack: Stage, register: Register) -> None:
     """Four are made, four rotated and four deleted, one after the other, so that each kill finds them elsewhere."""
@@ -116,7 +116,7 @@ async def test_a_worker_killed_at_any_step_loses_and_duplicates_nothing(real_sta
     await asyncio.gather(*(service.left_nothing() for service in deleted))
 
 
-@pytest.mark.prove  # `make test-all` kills both in its chaos run
+@pytest.mark.prove
 @pytest.mark.row("T10")
 async def test_keystoneservices_changed_while_watcher_and_temporal_are_down_are_served(
     real_stack: Stage, register: Register

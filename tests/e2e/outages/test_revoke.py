@@ -13,7 +13,7 @@ from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.stage import LEASES, condition, until
 from tests.support.stack.vhosts import needs_broker
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(900), needs_broker]
+pytestmark = [pytest.mark.timeout(900), needs_broker]
 
 
 async def test_revoke_ends_all_access_across_a_restart_and_undo_delivers_new_credentials(real_stack, tmp_path):

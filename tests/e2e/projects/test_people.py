@@ -45,6 +45,7 @@ async def test_order_has_one_open_run_and_keeps_its_workflow_id_when_recreated(r
 
 
 @pytest.mark.row("T02")
+@pytest.mark.alone  # K-ORC writes to the plane's Secret for other tests, which signals every order
 async def test_resync_by_temporal_cli_signal_or_update_each_causes_a_reconciliation(
     real_stack: Stage, place: Place
 ) -> None:

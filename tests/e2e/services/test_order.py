@@ -30,6 +30,7 @@ EVENTS = 150
 
 @pytest.mark.prove
 @pytest.mark.row("A18")
+@pytest.mark.alone
 async def test_provisioning_stays_within_its_budget_of_requests_and_history_events(
     real_stack: Stage, register: Register
 ) -> None:
@@ -51,6 +52,7 @@ async def test_provisioning_stays_within_its_budget_of_requests_and_history_even
 
 @pytest.mark.prove
 @pytest.mark.row("S15")
+@pytest.mark.alone
 async def test_deletion_stays_within_its_budget_of_requests_and_history_events(
     real_stack: Stage, register: Register
 ) -> None:

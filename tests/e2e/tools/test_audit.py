@@ -15,7 +15,7 @@ from tests.support.stack.services import whole
 from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import unique, until
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(900)]
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from tests.support.command_line import closed_port
 from tests.support.stack.scene import Scene, place_of
 from tests.support.stack.stage import TARGET, until
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(600)]
 
 
 async def test_list_can_be_filtered_and_printed_as_json(scene: Scene) -> None:

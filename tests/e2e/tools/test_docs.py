@@ -27,7 +27,7 @@ from tests.support.stack.shell import Shell
 from tests.support.stack.stage import Stage, until
 from tests.support.stack.vhosts import needs_broker
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(900), needs_broker]
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(900), needs_broker]
 
 KINDS = ROOT / "docs" / "kinds"
 HOW_TO = ROOT / "docs" / "how-to"

@@ -17,7 +17,7 @@ from tests.support.command_line import closed_port, failed, found, run
 from tests.support.stack.stage import Stage, unique, until
 from worker.cli.doctor import rights
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.alone, pytest.mark.timeout(600)]
 
 
 async def test_doctor_reports_no_failure_on_a_healthy_stack(real_stack: Stage) -> None:

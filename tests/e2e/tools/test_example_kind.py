@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+import pytest
 import pytest_asyncio
 
 from activities.clients.errors import ClusterError
@@ -30,6 +31,8 @@ from worker import assembly
 from worker.settings import WorkerSettings
 from workflows.api.kinds import PUSH_SECRET, SECRET, Kind
 from workflows.reconcile.order import OrderRef
+
+pytestmark = pytest.mark.alone
 
 NAMESPACE, QUEUE, NO_TARGETS = "team-a", "example", "default"
 READY = ["AccountProvisioned", "Delivered", "AllReady"]

@@ -238,6 +238,13 @@ class FakeApiServer(Cluster):
         self._moved.set()
         self._moved = asyncio.Event()
 
+    async def keep_collecting(self) -> None:
+        """Collects the garbage after every change, until it is cancelled."""
+        while True:
+            moved = self._moved
+            self.collect()
+            await moved.wait()
+
     def collect(self) -> None:
         """One round of garbage collection.
 
@@ -296,6 +303,8 @@ def _selected(place: Place, live: Object, kind: Kind, namespace: str | None, que
 
 def _merged(live: Any, patch: Any) -> Any:
     """A JSON merge patch (RFC 7396)."""
+    if isinstance(patch, tuple):
+        return list(patch)  # as after a trip through JSON
     if not isinstance(patch, Mapping):
         return patch
     old = dict(live) if isinstance(live, Mapping) else {}

@@ -10,6 +10,7 @@ import asyncio
 import base64
 import hashlib
 import json
+import os
 import secrets
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -25,7 +26,7 @@ from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap
 from deploy.openbao.layout import Tenant
 from tests.support.audit import requests
-from tests.support.stack.stage import TARGET, Object, Placed, Stage, condition, only_in_outages, until
+from tests.support.stack.stage import SHARED, TARGET, Object, Placed, Stage, condition, only_in_outages, until
 from workflows.api.tenant_store import tenant_store
 
 ORDERS = "mariadbdatabases.c5c3.io"
@@ -239,6 +240,7 @@ class Witness:
     """Reads OpenBao's audit log from now on. OpenBao logs each response before it sends it."""
 
     def __init__(self, stage: Stage) -> None:
+        assert SHARED not in os.environ, "the log has the requests of other tests too: mark this test `alone`"
         self._file = openbao.audit_log(stage.stack)
         self._from = self._file.stat().st_size
 

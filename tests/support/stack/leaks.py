@@ -29,6 +29,10 @@ KEYSTONE_TOKEN = b"gAAAAA"
 """The prefix of every Keystone token."""
 
 
+class LeakError(Exception):
+    """A secret is in a place that people can read."""
+
+
 async def readable(stage: Stage) -> dict[str, bytes]:
     """Everything that people can read, by place."""
     orders, events = [], []
@@ -92,4 +96,5 @@ async def search(stage: Stage) -> None:
     found = leaks(await readable(stage), await secret_values(stage))
     with (stage.stack.folder / FINDINGS).open("a") as file:
         file.writelines(f"{sentence}\n" for sentence in found)
-    assert not found, found
+    if found:
+        raise LeakError("; ".join(found))

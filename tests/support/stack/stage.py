@@ -41,6 +41,8 @@ FINALIZER = "c5c3.io/keystoneproject-teardown"
 TARGET = "edge-1"
 PROVOKED = "provoked"
 """The instance's file of periods in which a test provoked refusals. Later audits read it."""
+SHARED = "C5C3_STACK_SHARED"
+"""The variable with the name of the instance, if several test processes work on one."""
 FOLD = 5.0
 """Seconds for which the watcher may hold back the event of a child."""
 PATIENCE = 60.0

@@ -32,7 +32,7 @@ KINDS: dict[type[Story], int] = {
     Entries: 20,
     EditedPlane: 8,
 }
-"""The number of stories per kind in each run."""
+"""The number of stories per kind in CI. `make test` plays fewer, and `make prove` more."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
     "an endpoint that is restored during the search for foreign ones": (
         Entries,

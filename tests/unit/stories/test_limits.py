@@ -19,6 +19,8 @@ from tests.support.stories.services import Services
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 
+pytestmark = pytest.mark.prove
+
 
 @pytest.mark.xfail(strict=True, raises=Limit, reason="A gateway begins to answer 404 in the middle of a deletion")
 def test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletion() -> None:

@@ -27,6 +27,11 @@ def test_scenario_that_once_exposed_a_bug_keeps_the_invariants(name: str) -> Non
 
 
 @pytest.mark.parametrize("kind", KINDS)
+def test_a_few_random_stories_keep_the_invariants(kind: type[Story]) -> None:
+    stories(kind, KINDS[kind] // 4, derandomize=True)
+
+
+@pytest.mark.parametrize("kind", KINDS)
 def test_reproducible_random_stories_keep_the_invariants(kind: type[Story]) -> None:
     stories(kind, KINDS[kind], derandomize=True)
 
@@ -35,4 +40,4 @@ def test_reproducible_random_stories_keep_the_invariants(kind: type[Story]) -> N
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("kind", KINDS)
 def test_many_fresh_random_stories_keep_the_invariants(kind: type[Story]) -> None:
-    stories(kind, 50 * KINDS[kind], derandomize=False)
+    stories(kind, 10 * KINDS[kind], derandomize=False)

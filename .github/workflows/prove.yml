@@ -1,0 +1,23 @@
+# The tests that CI has no time for. `make prove` repeats no test, so a race fails this workflow.
+name: Prove
+
+on:
+  schedule:
+    - cron: "41 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  prove:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0  # the upgrade tests take earlier releases from the history
+      - uses: ./.github/actions/prepare
+      - run: sudo apt-get update && sudo apt-get install --yes debootstrap debian-archive-keyring
+      # The phase `image` builds a Debian root, which needs root.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" make prove KEEP_GOING=1

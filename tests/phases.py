@@ -1,0 +1,198 @@
+"""The phases of `make test`, `make test-rest` and `make prove`, and the tests of each.
+
+A phase names folders, files or single tests. A test belongs to the phase with the longest path that covers it, and
+among equal paths to the first phase. `make prove` names every top folder, so no test is left without a phase.
+A phase runs its paths in the given order. Long files come first, so that no process ends up working alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+INSTANCES = "phase-"
+"""The prefix of the phases' stacks. Their folders stay until the phase runs again, for the logs."""
+
+
+@dataclass(frozen=True)
+class Phase:
+    """One run of pytest.
+
+    paths         below `tests/`; a single test is `file.py::name`
+    without       the markers of the tests that it leaves to other phases
+    clusters      its tests start API servers or whole stacks, one for each process
+    shares_stack  all processes work on one whole stack instead
+    splits_files  the tests of one file may run in different processes
+    repeats       a single failed test runs once more
+    borrows       its tests belong to other phases, and run here too
+    options       further options of pytest
+    audits        the phases whose logs it reads
+    """
+
+    name: str
+    paths: tuple[str, ...]
+    processes: int = 1
+    without: tuple[str, ...] = ()
+    clusters: bool = True
+    shares_stack: bool = False
+    splits_files: bool = False
+    repeats: bool = False
+    borrows: bool = False
+    options: tuple[str, ...] = ()
+    audits: tuple[str, ...] = ()
+
+    @property
+    def instance(self) -> str:
+        return INSTANCES + self.name
+
+    def path_of(self, test: str, markers: Collection[str]) -> str:
+        """Returns its longest path that covers the test, or an empty string if the phase cannot take the test."""
+        if any(marker in markers for marker in self.without):
+            return ""
+        covering = [
+            path for path in self.paths if test == path or test.startswith((f"{path}/", f"{path}::", f"{path}["))
+        ]
+        return max(covering, key=len, default="")
+
+    def has(self, test: str, markers: Collection[str]) -> bool:
+        """True if the phase runs the test. `test` is pytest's id without `tests/`."""
+        if not self.path_of(test, markers):
+            return False
+        return self.borrows or self is max(_OWNERS, key=lambda phase: len(phase.path_of(test, markers)))
+
+
+def _files(folder: str, *names: str) -> tuple[str, ...]:
+    return tuple(f"{folder}/test_{name}.py" for name in names)
+
+
+_RANDOM_STORIES = "unit/stories/test_ownership.py::test_reproducible_random_stories_keep_the_invariants"
+_PACKAGING = (
+    *_files("unit/deploy", "render", "packages", "wheel", "standalone", "values", "people", "alerts"),
+    "unit/cli/test_printed_manifests.py::test_install_prints_the_charts_definitions_rights_and_policies",
+    "unit/docs/test_pages.py::test_sphinx_build_has_no_warning",
+)
+_ONE_OUTAGE_OF_EACH_SYSTEM = (
+    "e2e/outages/test_keystone.py",
+    "e2e/outages/test_broker.py",
+    "e2e/outages/test_openbao.py::test_sealed_openbao_is_reported_blocks_deletion_and_orders_recover",
+    "e2e/outages/test_crashes.py::test_orders_written_while_the_api_servers_die_are_served",
+    "e2e/outages/test_controllers.py::test_order_waits_for_a_stopped_korc_and_resumes",
+    "e2e/outages/test_rotation.py::test_new_credentials_are_delivered_and_old_ones_revoked_only_after_the_backup",
+    "e2e/outages/test_log.py",
+    "e2e/outages/test_mariadb.py",
+)
+_USING_RARE_RIGHTS = (
+    "e2e/outages/test_shared_objects.py::test_an_account_is_delivered_through_the_documented_cluster_store",
+    "e2e/outages/test_shared_objects.py::test_database_is_created_on_the_target_cluster_that_hosts_keystone",
+    "e2e/services/test_planes.py::test_terminal_korc_error_is_cleared_on_every_kind_of_child",
+    "e2e/services/test_planes.py::test_terminal_korc_error_of_an_imported_group_is_cleared",
+    "e2e/databases/test_orders.py::test_drifted_openbao_role_is_repaired_once",
+)
+"""CI's audit demands that every granted right was used. No other test of CI needs the rights that these use."""
+_REFUSED_OR_FOREIGN_RIGHTS = (
+    "e2e/audit/test_rights.py::test_programs_use_no_right_that_the_chart_does_not_grant",
+    "e2e/audit/test_rights.py::test_no_request_of_the_programs_was_refused",
+    "e2e/audit/test_rights.py::test_openbao_refused_no_request_on_a_path_of_the_operators_policy",
+)
+
+CHECK = (
+    Phase("pure", ("unit/workflows", "unit/kinds", "unit/docs"), without=("prove",), clusters=False, borrows=True),
+)
+QUICK = (
+    Phase(
+        "unit",
+        ("temporal/replay", "unit/stack", "unit/stories", "unit"),
+        processes=2,
+        without=("prove",),
+        clusters=False,
+    ),
+    Phase(
+        "steps",
+        ("api/steps",),
+        processes=2,
+        without=("prove",),
+        clusters=False,
+        borrows=True,
+        options=("--in-memory",),
+    ),
+    Phase("every-kind", ("e2e/test_every_kind.py",), without=("prove",)),
+)
+REST = (
+    Phase(
+        "no-cluster",
+        (_RANDOM_STORIES, "temporal/workflows", "temporal", *_PACKAGING),
+        processes=3,
+        without=("prove",),
+        clusters=False,
+    ),
+    Phase(
+        "admission-claims", ("api/admission", "api/steps"), processes=2, without=("prove", "in_memory"), repeats=True
+    ),
+    Phase(
+        "life-cycles",
+        ("e2e/vhosts", "e2e/lifecycle"),
+        processes=4,
+        without=("prove", "alone"),
+        repeats=True,
+        shares_stack=True,
+        splits_files=True,
+    ),
+    Phase(
+        "operations",
+        (
+            "e2e/tools/test_docs.py",
+            "e2e/bare",
+            *_files("e2e/outages", "upgrade", "chart", "restore", "revoke", "prometheus", "taking_access"),
+            *_ONE_OUTAGE_OF_EACH_SYSTEM,
+            *_USING_RARE_RIGHTS,
+            "e2e/lifecycle",
+        ),
+        processes=3,
+        without=("prove",),
+        repeats=True,
+    ),
+    Phase("audit", ("e2e/audit",), without=("prove",), clusters=False, audits=("life-cycles", "operations")),
+)
+PROVE = (
+    Phase("stories", ("unit", "temporal"), processes=2, clusters=False, splits_files=True),
+    Phase("api", ("api/upgrades", "api/watcher", "api/programs", "api"), processes=3),
+    Phase("orders", ("e2e",), processes=4, without=("alone",), shares_stack=True, splits_files=True),
+    Phase(
+        "outages",
+        (
+            "e2e/tools/test_audit.py",
+            *_files("e2e/outages", "broker_tls", "audit", "keystone_rules"),
+            "e2e/outages",
+            "e2e/stack",
+            "e2e",
+        ),
+        processes=3,
+    ),
+    Phase("chaos", ("e2e/chaos",)),
+    Phase(
+        "second-audit", _REFUSED_OR_FOREIGN_RIGHTS, clusters=False, borrows=True, audits=("orders", "outages", "chaos")
+    ),
+    Phase("upgrades", _files("prove", "upgrade", "restore", "revoke"), processes=3, splits_files=True),
+    Phase("systems", ("prove",), processes=3),
+    Phase(
+        "batches",
+        _files("prove", "tenants", "services", "databases", "many", "killed", "cold_start", "scale"),
+        processes=2,
+    ),
+    Phase(
+        "waits",
+        (
+            "prove/test_tenants.py::test_client_that_reads_rotated_application_credentials_late_is_never_refused",
+            "e2e/outages/test_recovery.py",
+            "prove/test_logins.py",
+            "prove/test_left_alone.py",
+            "prove/test_services.py::test_every_waiting_order_reports_an_outage_and_recovers_unattended",
+        ),
+        processes=5,
+    ),
+    Phase("image", ("prove/test_image.py",)),
+)
+
+TIERS = {"check": CHECK, "quick": QUICK, "rest": REST, "all": (*QUICK, *REST), "prove": PROVE}
+PHASES = {phase.name: phase for phases in TIERS.values() for phase in phases}
+_OWNERS = [phase for phase in PHASES.values() if not phase.borrows]
