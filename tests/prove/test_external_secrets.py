@@ -120,7 +120,9 @@ async def parcel(real_stack: Stage) -> AsyncIterator[DeliveryState]:
 
 @pytest.mark.parametrize("namespace", ["openstack", "team-a", "team-b", "openstack-ext", "team-ext"])
 async def test_secret_store_of_every_tenant_namespace_is_ready(real_stack: Stage, namespace: str) -> None:
-    store = await kube.get(real_stack.stack, "management", STORES, namespace, STORE["name"])
+    # The product creates the stores of a served plane, so they become ready only after the stack is up.
+    where = (real_stack.stack, "management", STORES, namespace, STORE["name"])
+    store = await until(lambda: kube.get(*where), lambda live: condition(live, "Ready").get("status") == "True")
     ready = condition(store, "Ready")
     assert (ready["status"], ready["reason"], ready["message"]) == ("True", "Valid", "store validated")
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import socket
+import secrets
 import sys
 import time
 from pathlib import Path
 
 import aiohttp
 
+from deploy.local import ports
 from tests import ROOT
 
 
@@ -82,6 +83,8 @@ class Program:
 
 
 def free_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])
+    """Returns a port below those of the stacks. The kernel could give a higher one to a connection meanwhile."""
+    while True:
+        port = secrets.choice(range(10_000, ports.FIRST))
+        if ports.is_free(port):
+            return port
