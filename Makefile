@@ -2,7 +2,11 @@
 PYTHON ?= $(shell python3 -m deploy.local.interpreter || echo python3)
 INSTANCE ?= demo
 RUN = .venv/bin/python
-SELECTION = $(PHASES) $(if $(KEEP_GOING),--keep-going)
+# Only make's command line sets these two, so that a variable of the environment cannot shorten a run.
+PHASES =
+KEEP_GOING = 0
+SELECTION = $(PHASES) $(if $(filter-out 0,$(KEEP_GOING)),--keep-going)
+$(if $(and $(PHASES),$(ARGS)),$(error give either PHASES or ARGS))
 COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE

@@ -1,6 +1,6 @@
-"""Marks each test with the name of its folder, and checks that it needs no more than that folder promises.
+"""Marks each test with its folder, checks that it needs no more than that folder promises, and selects a phase.
 
-A service that cannot start is a test error, never a skip.
+A service that cannot start is a test error, never a skip. The exception is RabbitMQ, which some machines cannot get.
 """
 
 from __future__ import annotations
@@ -70,11 +70,13 @@ def pytest_collection_modifyitems(config, items):
             raise pytest.UsageError(f"{item.nodeid} needs {', '.join(beyond)}: it does not belong in tests/{folder}")
         if item.nodeid.startswith("tests/api/steps/") and not item.get_closest_marker("real_server"):
             item.add_marker("in_memory")
+    collected = set(items)
     if config.getoption("in_memory"):
         items[:] = [item for item in items if item.get_closest_marker("in_memory")]
     if name := config.getoption("phase"):
         phases = PROVE if name == "prove" else [PHASES[name]]
         items[:] = [item for phase in phases for item in _tests_of(phase, items)]
+    config.hook.pytest_deselected(items=list(collected.difference(items)))
     # Modules and tests live until the end, so the garbage collector need not visit them again.
     gc.collect()
     gc.freeze()

@@ -146,6 +146,7 @@ REST = (
             *_ONE_OUTAGE_OF_EACH_SYSTEM,
             *_USING_RARE_RIGHTS,
             "e2e/lifecycle",
+            "e2e/vhosts",
         ),
         processes=3,
         without=("prove",),
@@ -155,7 +156,17 @@ REST = (
 )
 PROVE = (
     Phase("stories", ("unit", "temporal"), processes=2, clusters=False, splits_files=True),
-    Phase("api", ("api/upgrades", "api/watcher", "api/programs", "api"), processes=3),
+    Phase(
+        "api",
+        (
+            "api/steps/test_stories.py::test_random_scenarios_keep_the_invariants_on_a_real_api_server",
+            "api/upgrades",
+            "api/watcher",
+            "api/programs",
+            "api",
+        ),
+        processes=3,
+    ),
     Phase("orders", ("e2e",), processes=4, without=("alone",), shares_stack=True, splits_files=True),
     Phase(
         "outages",
@@ -173,7 +184,7 @@ PROVE = (
         "second-audit", _REFUSED_OR_FOREIGN_RIGHTS, clusters=False, borrows=True, audits=("orders", "outages", "chaos")
     ),
     Phase("upgrades", _files("prove", "upgrade", "restore", "revoke"), processes=3, splits_files=True),
-    Phase("systems", ("prove",), processes=3),
+    Phase("systems", (*_files("prove", "silent_cluster", "grants"), "prove"), processes=3),
     Phase(
         "batches",
         _files("prove", "tenants", "services", "databases", "many", "killed", "cold_start", "scale"),

@@ -34,6 +34,7 @@ from tests.support.stack.session import shared_stack
 
 BIN = Path(sys.executable).parent
 CACHE = Path(".pytest_cache")
+CLEANUP = " (cleanup)"
 MOST_FAILURES = 10
 MOST_FAILURES_ON_CLUSTERS = 2
 
@@ -65,7 +66,9 @@ def read_report(report: Path, exit_code: int, phase: str) -> Results:
     results = Results()
     for case in ElementTree.parse(report).iter("testcase") if report.exists() else ():
         test = f"{case.get('classname', '').replace('.', '/')}.py::{case.get('name')}"
-        if case.find("failure") is not None or case.find("error") is not None:
+        if any(error.get("message", "").startswith("failed on teardown") for error in case.iter("error")):
+            results.failed.append(test + CLEANUP)
+        elif case.find("failure") is not None or case.find("error") is not None:
             results.failed.append(test)
         elif case.find("skipped[@type='pytest.xfail']") is not None:
             results.limits.append(test)
@@ -129,6 +132,8 @@ async def run_tests(phase: Phase, *, keep_going: bool) -> Results:
     is_single_failure = len(first.failed) == 1 and exit_code == pytest.ExitCode.TESTS_FAILED
     if not (is_single_failure and phase.repeats):
         return first
+    if first.failed[0].endswith(CLEANUP):
+        return first  # an earlier test may have caused it, as with a leaked secret, so this test would pass alone
     print(f"\n== {phase.name}: the failed test runs once more", flush=True)
     second, _ = await run_pytest(phase, "--numprocesses=0", "--last-failed", "--last-failed-no-failures=none")
     return after_repeating(first, second)
@@ -215,7 +220,10 @@ async def run_phases(phases: Sequence[Phase], *, checks: bool, keep_going: bool)
     for number, (name, run) in enumerate(work.items(), 1):
         print(f"\n== {name} ({number} of {len(work)})", flush=True)
         began = time.monotonic()
-        results.add(await run())
+        try:
+            results.add(await run())
+        except (PartError, LeakError) as error:
+            results.failed.append(f"phase {name}: {error}")
         times[name] = duration(time.monotonic() - began)
         print(f"== {name} took {times[name]}", flush=True)
         if results.failed and not keep_going:
@@ -230,10 +238,9 @@ def duration(seconds: float) -> str:
 
 
 def summary(results: Results, seconds: float) -> str:
-    failed = dict.fromkeys(results.failed)
     lines = [f"passed only at the second try: {test}" for test in results.repeated]
-    lines += [f"failed: {test}" for test in failed]
-    counts = f"{len(results.passed)} passed, {len(failed)} failed, {len(results.skipped)} skipped"
+    lines += [f"failed: {test}" for test in results.failed]
+    counts = f"{len(results.passed)} passed, {len(results.failed)} failed, {len(results.skipped)} skipped"
     if results.limits:
         counts += f", {len(results.limits)} known limits"
     if results.repeated:
@@ -247,11 +254,10 @@ def main() -> int:
     parser.add_argument("phases", nargs="*", help="run only these phases, without the static checks")
     parser.add_argument("--keep-going", action="store_true", help="run every test, however many fail")
     given = parser.parse_args()
+    names = [phase.name for phase in TIERS[given.tier]]
     for name in given.phases:
-        if name not in PHASES:
-            parser.error(
-                f"there is no phase {name!r}; choose from {', '.join(each.name for each in TIERS[given.tier])}"
-            )
+        if name not in names:
+            parser.error(f"this command has no phase {name!r}; choose from {', '.join(names)}")
     phases = [PHASES[name] for name in given.phases] or TIERS[given.tier]
     checks = given.tier in ("check", "quick", "all") and not given.phases
     if sys.platform == "linux":
@@ -261,9 +267,6 @@ def main() -> int:
     began = time.monotonic()
     try:
         results = asyncio.run(run_phases(phases, checks=checks, keep_going=given.keep_going))
-    except (PartError, LeakError) as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 1
     except KeyboardInterrupt:
         print("\ninterrupted; fetched and built programs stay for the next run", file=sys.stderr)
         return 130

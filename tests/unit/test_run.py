@@ -12,6 +12,15 @@ FAILS = "def test_{}(): assert False\n"
 FAILS_ONCE = (
     "def test_flaky():\n    with open('tries', 'a') as tries:\n        assert tries.write('x') < tries.tell()\n"
 )
+LEAKS = """
+import pytest
+@pytest.fixture(scope="session")
+def log():
+    yield (lines := [])
+    assert not lines
+def test_first(log): log.append("password")
+def test_last(log): pass
+"""
 
 
 def phases_of(test, *markers):
@@ -69,6 +78,11 @@ async def test_phase_on_clusters_stops_at_its_second_failure_and_repeats_nothing
 async def test_single_failure_is_repeated_only_in_a_phase_that_repeats(phase_with, repeats, counts):
     results = await run.run_phase(phase_with("flaky", FAILS_ONCE, repeats=repeats), keep_going=False)
     assert (len(results.repeated), len(results.failed)) == counts
+
+
+async def test_failed_cleanup_of_a_session_is_not_hidden_by_repeating_its_last_test(phase_with):
+    results = await run.run_phase(phase_with("leaky", LEAKS, repeats=True), keep_going=False)
+    assert results.failed == ["tests/test_leaky.py::test_last (cleanup)"]
 
 
 def test_neither_make_test_nor_make_prove_repeats_a_test():
