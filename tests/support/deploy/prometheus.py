@@ -73,6 +73,15 @@ class Prometheus:
     async def is_silent(self, *names: str, seconds: float = 60) -> None:
         await self._until(lambda firing: not set(names) & firing, f"of {names} some still fire", seconds)
 
+    async def evaluates_again(self) -> None:
+        """Waits for two evaluations of the rules, because the first may have begun before the call."""
+        evaluations, end = set(), time.monotonic() + 30
+        while len(evaluations) < 3:
+            assert time.monotonic() < end, "Prometheus does not evaluate the rules"
+            (group,) = (await self._get("rules"))["data"]["groups"]
+            evaluations.add(group["lastEvaluation"])
+            await asyncio.sleep(0.2)
+
     async def _until(self, holds: Any, what: str, seconds: float) -> None:
         end = time.monotonic() + seconds
         while not holds(firing := await self.firing()):
@@ -115,6 +124,7 @@ async def running(folder: Path, targets: dict[str, int], rules: str) -> AsyncIte
                     break
             assert process.returncode is None and time.monotonic() < end, (folder / "log").read_text()  # noqa: PT018
             await asyncio.sleep(0.2)
+        await here.evaluates_again()  # the alerts on absent metrics have fired before the first scrape
         yield here
     finally:
         if process.returncode is None:
