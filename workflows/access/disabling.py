@@ -14,13 +14,13 @@ from __future__ import annotations
 from enum import StrEnum
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_PROJECT
+from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, done, impossible, pending
 from workflows.children.state import Phase
 from workflows.keystone import korc, lookup
-from workflows.keystone.child import decide_child, unlatch
+from workflows.keystone.child import decide_child, retry_latched, unlatch
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
@@ -55,7 +55,8 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
     if child.deleting:
         return pending(what, f"It is being deleted ({korc.quoted(child)}).")
     if not child.status.id:
-        return pending(what, f"K-ORC has not found it in Keystone yet ({korc.quoted(child)}).")
+        retry = _retry_creation(child, children, lockout, seen)
+        return pending(what, f"K-ORC has not found it in Keystone yet ({korc.quoted(child)}).", retry)
 
     before = recorded(child)
     if before is Before.GONE:
@@ -127,6 +128,21 @@ def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Prog
         if live.metadata.name.endswith(suffixes) and children.marks.own(live.metadata) and not live.deleting
     ]
     return Progress(progress.accesses, (*progress.writes, *deletions))
+
+
+def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: Seen) -> tuple[Write, ...]:
+    """Makes K-ORC finish a creation on which an outage has stopped it, because the frozen order cannot.
+
+    Only the response may have been lost, so the lockout must not assume that the resource is missing.
+    """
+    if not korc.transport_latched(child):
+        return ()
+    if child.kind in adoption.BY_NAME and not adoption.finds_only_own(child):
+        return ()  # K-ORC could adopt a foreign user or project of the name
+    if child.kind == KORC_ENDPOINT and not adoption.declares_disabled(child):
+        # The new spec wakes K-ORC, and keeps the endpoint out of the catalog from the start.
+        return (_disable(child, Before.ENABLED, lockout.requested.isoformat(), children, None),)
+    return retry_latched(child, seen).writes
 
 
 def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:

@@ -1,4 +1,4 @@
-"""Deletions while a gateway answers in Keystone's place, and K-ORC has a token."""
+"""Deletions and `revoke` while a gateway answers in Keystone's place, and K-ORC has a token."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ import re
 
 import pytest
 
-from tests.support.stack.gateway import gateway_before_keystone
+from tests.support.stack.gateway import NO_RESPONSE, gateway_before_keystone
+from tests.support.stack.shell import Shell
 from tests.support.stack.stage import until
 
 pytestmark = pytest.mark.timeout(900)
@@ -53,3 +54,31 @@ async def test_gateways_404_does_not_count_as_a_finished_deletion_or_revocation(
             "services": [row["name"] for row in await entry.rows()],
         }
     assert (gone_early, forgotten, {what: rows for what, rows in left.items() if rows}) == ([], False, {})
+
+
+async def test_revoke_finishes_after_an_outage_has_interrupted_creations(real_stack, entries, place, tmp_path):
+    entry, project, shell = entries("public"), place(), Shell(real_stack, tmp_path)
+    revoke = "c5c3-orders revoke team-a --yes"
+
+    def creations(request):
+        return request.method == "POST" and request.path in ("/v3/endpoints", "/v3/projects")
+
+    async def enabled():
+        (service,) = await entry.rows()
+        endpoints = await real_stack.keystone.endpoints(service["id"])
+        return [row["enabled"] for row in (*endpoints, *await real_stack.keystone.projects(name=project.name))]
+
+    async with gateway_before_keystone(real_stack) as gateway:
+        try:
+            with gateway.answering(NO_RESPONSE, to=creations) as fault:
+                await asyncio.gather(entry.place(), project.place())
+                await asyncio.gather(fault.answered("endpoints"), fault.answered("projects"))
+                assert "Timed out" in await shell.run(f"! {revoke} --disable-projects --timeout 10s")
+            await shell.run(f"{revoke} --disable-projects --timeout 90s")
+            assert await enabled() == [False, False]
+            created = [json.loads(request.body) for request in gateway.relayed if creations(request)]
+            assert [body["endpoint"]["enabled"] for body in created if "endpoint" in body] == [False]
+        finally:
+            await shell.run(f"{revoke} --undo")
+        await asyncio.gather(entry.is_ready(), project.is_ready())
+        assert await enabled() == [True, True]

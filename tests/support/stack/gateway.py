@@ -36,6 +36,9 @@ from deploy.local.part import Stack
 from deploy.local.parts import keystone
 from tests.support.stack.stage import PATIENCE, Stage, until
 
+NO_RESPONSE = 444
+"""The gateway closes the connection without a response. The number is the one that nginx logs for that."""
+
 _UNAUTHORIZED = {"code": 401, "message": "The request you have made requires authentication.", "title": "Unauthorized"}
 _ANSWERS = {
     # A Keystone node with other Fernet keys.
@@ -104,8 +107,8 @@ class Gateway:
     def answering(
         self, status: int, to: Callable[[Request], bool] = everything, times: int | None = None
     ) -> Iterator[Fault]:
-        """Within the block the selected requests get 401, 404 or 503: all of them, or the first `times`."""
-        assert status in _ANSWERS, status
+        """Within the block the selected requests get 401, 404, 503 or `NO_RESPONSE`: all, or the first `times`."""
+        assert status in (*_ANSWERS, NO_RESPONSE), status
         fault = Fault(status, to, times)
         with self._lock:
             self._faults.append(fault)
@@ -159,7 +162,10 @@ def _server(stack: Stack, keystone_port: int, gateway: Gateway) -> ThreadingHTTP
 
         def do_POST(self) -> None:  # the base class's name
             request = Request(self.command, self.path, self.rfile.read(int(self.headers.get("Content-Length", 0))))
-            if status := gateway.route(request):
+            status = gateway.route(request)
+            if status == NO_RESPONSE:
+                return
+            if status:
                 content_type, text = _ANSWERS[status]
                 self._respond(status, [("Content-Type", content_type)], text.encode())
                 return

@@ -34,6 +34,16 @@ KINDS: dict[type[Story], int] = {
 }
 """The number of stories per kind in CI. `make test` plays fewer, and `make prove` more."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
+    "a revocation after an outage has interrupted the creation of an endpoint": (
+        Entries,
+        V2_6,
+        """
+        the order 'one' is placed; a minute passes
+        Keystone stops answering after 2 more requests
+        a backup is made; 10 s pass
+        the namespace is revoked; 10 s pass
+        """,
+    ),
     "an endpoint that is restored during the search for foreign ones": (
         Entries,
         V2_6,
