@@ -114,6 +114,7 @@ async def _change(site: Site, one: str, other: str, new: str) -> dict[str, Calla
     catalog["endpoints"][0]["url"] = _MOVED
     await admin.patch(KEYSTONE_SERVICE, tenant, f"{one}-service", {"spec": {"catalog": catalog}})
     await admin.patch(*endpoint(other), {"spec": {"resource": {"url": _MOVED}}})
+    await site.fetch_own_user(one, SECOND)
     order, secret = (MARIADB_DATABASE, tenant, f"{one}-db"), (SECRET, tenant, f"{other}-db-credentials")
     for kind, namespace, name in (order, secret):
         await kube.call(site.stack, "management", "DELETE", kind.path(namespace, name))

@@ -111,6 +111,11 @@ class Simulators:
             await korc.let_go(name)
         elif name.endswith("-probe") and not by_id:
             await korc.absent(name)
+        elif name.endswith("-probe"):
+            # A probe before a write finds the resource as its managed child last reported it.
+            child = await self.cluster.get(kind, namespace, name.removesuffix("-probe")) or {}
+            found = child.get("status", {}).get("resource")
+            await korc.available(name, by_id, generation=meta["generation"], resource=found)
         elif await self._resolved(namespace, resource):
             applied = {"appliedPasswordRef": resource["passwordRef"]} if "passwordRef" in resource else {}
             await korc.available(name, by_id, generation=meta["generation"], resource=applied)
@@ -128,7 +133,7 @@ class Simulators:
 
     async def _external_secrets(self, kind: Kind, live: Object) -> None:
         namespace, name = _place(live)
-        controller = FakeExternalSecrets(self.cluster, namespace, self._pushed, issue=self._issue)
+        controller = FakeExternalSecrets(self.cluster, namespace, self._pushed, issue=self.issue)
         if "deletionTimestamp" in live["metadata"]:
             await self.cluster.patch(kind, namespace, name, {"metadata": {"finalizers": None}})
         elif kind is PUSH_SECRET:
@@ -136,7 +141,7 @@ class Simulators:
         else:
             await controller.fetch(name)
 
-    def _issue(self, path: str) -> dict[str, str]:
+    def issue(self, path: str) -> dict[str, str]:
         return self.bao.adapter.get(f"/v1/{path}")["data"]
 
 

@@ -30,11 +30,13 @@ from tests.scale.clones import Original, ref_of
 from tests.scale.simulators import Simulators
 from tests.support.audit import OPERATOR, Audit, Request
 from tests.support.fakes.conditions import set_ready
+from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.kinds import KINDS
 from workflows.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
 from workflows.api.openbao import CLIENT, ENGINE
 from workflows.api.tenant_store import tenant_store
 from workflows.mariadbdatabase import schema
+from workflows.mariadbdatabase.manifests import credentials_name
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -162,6 +164,11 @@ class Site:
             self.copies[plane] += stems
             for live in original.copy(stems[-1]):
                 await self.wait(_RESOURCES[live["kind"]], live["metadata"]["namespace"], live["metadata"]["name"], bool)
+
+    async def fetch_own_user(self, stem: str, plane: str) -> None:
+        """Gives a copied database order its own SQL user. Its deletion would otherwise wait for the original's."""
+        ref = OrderRef(kind="MariaDBDatabase", cluster="", namespace=PLANES[plane], name=f"{stem}-db")
+        await FakeExternalSecrets(self.admin, plane, {}, issue=self.simulators.issue).fetch(credentials_name(ref))
 
     def _copy_roles(self, plane: str, stems: list[str]) -> None:
         original = self._originals[plane]

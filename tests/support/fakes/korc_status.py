@@ -175,6 +175,8 @@ class KorcStatus:
         match self.kind.kind:
             case "RoleAssignment":
                 return await self._joined(live)
+            case "Endpoint" if "import" in live["spec"]:
+                return {}  # the caller supplies what the import has found
             case "Endpoint":
                 wanted = live["spec"]["resource"]
                 said = {"interface": wanted["interface"], "url": wanted["url"], "enabled": True}
