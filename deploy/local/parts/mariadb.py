@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import getpass
 import os
+import shlex
 import shutil
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,8 @@ from deploy.local.provide import debian
 _REMEDY = "install the Debian package mariadb-server (10.11 or newer), then run this again"
 _PACKAGES = ("mariadb-server", "mariadb-server-core", "mariadb-client-core", "mariadb-common")
 _PROGRAMS = ("usr/sbin/mariadbd", "usr/bin/my_print_defaults", "usr/bin/resolveip")
+_CLIENT_PACKAGES = ("mariadb-client", "mariadb-client-core")
+_CLIENTS = ("mariadb", "mariadb-dump")
 
 
 def root_password(stack: Stack) -> str:
@@ -71,6 +74,7 @@ class MariaDB(Part):
         folder = _folder(stack)
         (folder / "tmp").mkdir(parents=True, exist_ok=True)
         _write_init_file(stack)
+        await _provide_clients(stack)
         data = folder / "data"
         if data.exists():
             return
@@ -116,6 +120,7 @@ class MariaDB(Part):
             "--character-set-server=utf8mb3",
             "--collation-server=utf8mb3_general_ci",
             "--max-connections=300",
+            "--event-scheduler=ON",
             "--innodb-buffer-pool-size=64M",
             "--innodb-flush-log-at-trx-commit=2",
         )
@@ -132,6 +137,26 @@ class MariaDB(Part):
             return True
 
         return await asyncio.to_thread(probe)
+
+    def exports(self, stack: Stack) -> dict[str, str]:
+        return {"MYSQL_HOST": "127.0.0.1", "MYSQL_TCP_PORT": str(stack.ports["mariadb"])}
+
+
+async def _provide_clients(stack: Stack) -> None:
+    """Puts `mariadb` and `mariadb-dump` where `python -m deploy.local env` adds them to the PATH."""
+    usr = _installed()
+    settings = []
+    if usr is None:
+        programs = tuple(f"usr/bin/{name}" for name in _CLIENTS)
+        root = await debian.unpack(stack.home, "mariadb-client", _CLIENT_PACKAGES, programs, _REMEDY)
+        usr = root / "usr"
+        settings.append(f"LD_LIBRARY_PATH={debian.library_path(root)}")
+    folder = stack.folder / "bin"
+    folder.mkdir(exist_ok=True)
+    for name in _CLIENTS:
+        command = shlex.join(["env", *settings, str(usr / "bin" / name)])
+        (folder / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+        (folder / name).chmod(0o755)
 
 
 def _folder(stack: Stack) -> Path:

@@ -15,7 +15,7 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.environment import write_command
-from deploy.local.parts import external_plane, openbao, temporal
+from deploy.local.parts import external_plane, mariadb, openbao, temporal
 from tests import ROOT
 from tests.support import shown
 from tests.support.pages import Block
@@ -43,6 +43,7 @@ class Shell:
             "KUBECONFIG": str(kube.kubeconfig(stage.stack, "management")),
             "TEMPORAL_ADDRESS": temporal.address(stage.stack),
             "OS_CLIENT_CONFIG_FILE": str(external_plane.admin_file(stage.stack)),
+            **mariadb.MariaDB().exports(stage.stack),
             **variables,
         }
 
