@@ -188,5 +188,6 @@ def _options(settings: WorkerSettings) -> Options:
         openbao_url=settings.planes_openbao_url or "",
         shared_types=settings.shared_types,
         vhost_limits={name: limit for name, limit in limits.items() if limit},
+        database_connections=settings.database_connection_limit,
         target_check=settings.target_check_seconds,
     )

@@ -12,12 +12,13 @@ from workflows.reconcile.verdict import REFRESH_SECONDS
 class Options:
     """The settings that steps read. `worker.settings` has their variables.
 
-    backup               credentials are copied to OpenBao before they are delivered
-    reference_namespace  where CobaltCore would hold its Lease
-    openbao_url          the address in the stores of served planes; empty if they get no stores
-    shared_types         the service types of which the catalog may have several
-    vhost_limits         `spec.limits` of new Vhosts
-    target_check         the seconds between two checks of an order on a target cluster
+    backup                credentials are copied to OpenBao before they are delivered
+    reference_namespace   where CobaltCore would hold its Lease
+    openbao_url           the address in the stores of served planes; empty if they get no stores
+    shared_types          the service types of which the catalog may have several
+    vhost_limits          `spec.limits` of new Vhosts
+    database_connections  the most connections of one SQL login; 0 sets no limit
+    target_check          the seconds between two checks of an order on a target cluster
     """
 
     backup: bool = True
@@ -25,4 +26,5 @@ class Options:
     openbao_url: str = ""
     shared_types: frozenset[str] = frozenset()
     vhost_limits: Mapping[str, int] = field(default_factory=dict)
+    database_connections: int = 0
     target_check: float = REFRESH_SECONDS

@@ -84,7 +84,8 @@ spec:
                 databaseName:
                   description: >-
                     The name of the schema. Defaults to metadata.name, with each - replaced by _. Cannot change after
-                    creation. The name must be unused, and cannot be that of a system schema or of Keystone's.
+                    creation. The name must be unused, and cannot be that of a system schema or of Keystone's. Each _
+                    counts twice towards the limit of 64 characters.
                   type: string
                   minLength: 1
                   maxLength: 64
@@ -112,7 +113,7 @@ spec:
                     caFile:
                       description: >-
                         The absolute path at which your pods mount the key ca.crt. If the database uses TLS, this path is
-                        written into the URL as ssl_ca.
+                        written into the URL as ssl_ca. Without it, the URL does not enforce TLS.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$

@@ -35,7 +35,7 @@ from tests.support.kinds import KINDS
 from workflows.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
 from workflows.api.openbao import CLIENT, ENGINE
 from workflows.api.tenant_store import tenant_store
-from workflows.mariadbdatabase import schema
+from workflows.mariadbdatabase import users
 from workflows.mariadbdatabase.manifests import credentials_name
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -175,7 +175,7 @@ class Site:
         (status,) = (live["status"] for live in original.objects if live["kind"] == "MariaDBDatabase")
         for stem in stems:
             name, database = (original.renamed(status[key], stem) for key in ("roleName", "databaseName"))
-            self.simulators.bao.write_data(f"{ENGINE}/roles/{name}", data=schema.role(database, plane))
+            self.simulators.bao.write_data(f"{ENGINE}/roles/{name}", data=users.role(database, plane))
 
     async def serve_originals(self) -> None:
         stems = {plane: f"{_ORIGINAL}{number}" for number, plane in enumerate(PLANES)}

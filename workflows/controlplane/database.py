@@ -86,7 +86,7 @@ def decide_certificate(plane: ControlPlane, seen: Seen) -> Decision:
 def checking_role(plane: ControlPlane) -> tuple[str, Role]:
     """Returns name and body of the temporary OpenBao role for the check. Its statements change nothing in MariaDB."""
     role = database_engine.statement_role(plane.keystone_namespace, "DO 0")
-    return f"order.{plane.namespace}.plane-check", {**role, "revocation_statements": ["DO 0"]}
+    return f"order.{plane.namespace}.plane-check", role
 
 
 def not_onboarded(plane: ControlPlane, cause: str) -> Verdict:

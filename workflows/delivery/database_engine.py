@@ -5,6 +5,7 @@ A served plane checks them, and its MariaDBDatabases use them.
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 from workflows.api.kinds import CERTIFICATE, SECRET
@@ -49,12 +50,30 @@ def connection(keystone_namespace: str) -> str:
     return f"keystone-{keystone_namespace}"
 
 
+def keystone_namespace_of(role: Role) -> str:
+    """Returns the namespace after which the role's connection is named."""
+    return str(role["db_name"]).removeprefix(connection(""))
+
+
 def statement_role(keystone_namespace: str, *statements: str) -> Role:
     """Returns a role that only runs these SQL statements. OpenBao runs them when the role's credential is read."""
     return {
         "db_name": connection(keystone_namespace),
         "creation_statements": list(statements),
-        "revocation_statements": ["DROP USER IF EXISTS '{{name}}'@'%';"],
+        "revocation_statements": ["DO 0"],  # it creates no user, and OpenBao's default statements would fail
         "default_ttl": _MINUTE,
         "max_ttl": _MINUTE,
     }
+
+
+def block(body: str) -> str:
+    """Returns a compound statement for a role. It is the text of a JSON list, because OpenBao splits others at `;`."""
+    return json.dumps([f"BEGIN NOT ATOMIC {' '.join(body.split())} END"])
+
+
+def fail_if_any(query: str) -> str:
+    """Returns a statement that fails with `TAKEN` (a subquery with two rows) if the query finds anything.
+
+    It is an assignment, because OpenBao never ends a failing `SELECT` and a `DO` hides the error.
+    """
+    return f"SET @c5c3 = IF(EXISTS({query}), (SELECT 1 UNION ALL SELECT 2), 0)"

@@ -6,7 +6,7 @@ change of the ExternalSecret's annotations causes one more fetch, so requests fo
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
@@ -14,9 +14,17 @@ from workflows.api.meta import is_true
 from workflows.api.openbao import ONBOARDING, creds_path
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.children.state import ChildState, Phase, decide_declared, ready_detail
-from workflows.mariadbdatabase import manifests, reasons
-from workflows.mariadbdatabase.delivery import LOGIN_KEYS
-from workflows.mariadbdatabase.manifests import REFRESH_PASSED_ON, REPLACES, REVOKED, REVOKED_UP_TO, Body, DatabaseOrder
+from workflows.mariadbdatabase import manifests, reasons, schema
+from workflows.mariadbdatabase.delivery import LOGIN_KEYS, OPEN_CONNECTIONS
+from workflows.mariadbdatabase.manifests import (
+    CONNECTIONS_LEFT,
+    REFRESH_PASSED_ON,
+    REPLACES,
+    REVOKED,
+    REVOKED_UP_TO,
+    Body,
+    DatabaseOrder,
+)
 from workflows.reconcile.decision import Decision, Write, annotate, patch
 from workflows.reconcile.observed import Seen, mention
 from workflows.reconcile.times import nearest, parsed, rfc3339
@@ -33,12 +41,26 @@ REFRESH_PAUSE = timedelta(minutes=10)
 """The least time between two fetches for the annotation `REFRESH`. Each makes an SQL user that lasts for two days."""
 
 
-def decide_credential(order: DatabaseOrder, seen: Seen, dropped_user: str = "") -> Decision:
-    """Returns `DatabaseReady`, the status and the next writes.
+@dataclass(frozen=True)
+class ServerReport:
+    """Holds what the MariaDB has reported during this step.
 
-    dropped_user  the fingerprint of a user that the MariaDB has reported to be without access
+    dropped_user      the fingerprint of the delivered user, if it has lost its access
+    lost_key          the order's key, if the schema no longer has it as its comment
+    connections_left  a revocation could not close the connections
     """
-    requests = _record_requests(order, seen)
+
+    dropped_user: str = ""
+    lost_key: str = ""
+    connections_left: bool = False
+
+
+NOTHING_REPORTED = ServerReport()
+
+
+def decide_credential(order: DatabaseOrder, seen: Seen, report: ServerReport = NOTHING_REPORTED) -> Decision:
+    """Returns `DatabaseReady`, the status and the next writes."""
+    requests = _record_requests(order, seen, report)
     fields = {"roleName": order.role_name}
     if revoked_up_to := _recorded(order, seen, REVOKED_UP_TO):
         fields["credentialsRevokedUpTo"] = revoked_up_to
@@ -47,7 +69,7 @@ def decide_credential(order: DatabaseOrder, seen: Seen, dropped_user: str = "") 
         _check_children(order, seen)
         or _check_login(order, seen)
         or _check_age(order, seen)
-        or _check_access(order, seen, dropped_user)
+        or _check_access(order, seen, report.dropped_user)
     )
     if obstacle is not None:
         return replace(obstacle, fields=fields, writes=obstacle.writes or requests)
@@ -56,6 +78,10 @@ def decide_credential(order: DatabaseOrder, seen: Seen, dropped_user: str = "") 
     postponed_to = _refresh_postponed_to(order, seen)
     if postponed_to is not None:
         message += f" The annotation {REFRESH} was used recently, and is served again at {rfc3339(postponed_to)}."
+    if report.lost_key:
+        message += f" {_describe_lost_mark(order, report.lost_key)}"
+    if revoked_up_to and revoked_up_to == _recorded(order, seen, CONNECTIONS_LEFT):
+        message += f" {OPEN_CONNECTIONS}"
     verdict = Verdict(
         type=reasons.DATABASE_READY,
         status=True,
@@ -190,7 +216,15 @@ def _check_access(order: DatabaseOrder, seen: Seen, dropped_user: str) -> Decisi
     return None
 
 
-def _record_requests(order: DatabaseOrder, seen: Seen) -> tuple[Write, ...]:
+def _describe_lost_mark(order: DatabaseOrder, key: str) -> str:
+    return (
+        "The schema has lost its mark, as after a DROP DATABASE. So deletionPolicy Delete would keep its data, and a"
+        " re-created order would not get it back. Mend that with the delivered login:"
+        f" {schema.marking(order.schema_name, key)}."
+    )
+
+
+def _record_requests(order: DatabaseOrder, seen: Seen, report: ServerReport) -> tuple[Write, ...]:
     """Returns the patch of the ExternalSecret that passes the order's requests on to External Secrets."""
     annotations = new_requests(order, seen)
     if not annotations:
@@ -200,6 +234,8 @@ def _record_requests(order: DatabaseOrder, seen: Seen) -> tuple[Write, ...]:
     secret = seen.of(manifests.credentials(order))
     if REVOKED_UP_TO in annotations and secret is not None and secret.data.get("username"):
         annotations[REVOKED] = secret.data["username"]  # the order is not Ready until another user is fetched
+    if REVOKED_UP_TO in annotations and report.connections_left:
+        annotations[CONNECTIONS_LEFT] = annotations[REVOKED_UP_TO]
     return (patch(manifests.external_secret(order), {"metadata": {"annotations": annotations}}),)
 
 

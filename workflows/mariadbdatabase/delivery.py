@@ -31,7 +31,11 @@ CA = "ca.crt"
 LOGIN_KEYS = ("username", "password")
 KEYS = ("host", "port", "database", *LOGIN_KEYS)
 URL_KEY = "url"
-OPEN_SESSIONS = "MariaDB keeps the sessions that are open already. Its administrator ends them with KILL USER."
+OPEN_CONNECTIONS = (
+    "Connections of the revoked logins may stay open, because OpenBao or the MariaDB has refused to close them. The"
+    " worker's log has the cause. Ask the database's administrator to end them (SHOW PROCESSLIST, KILL)."
+)
+_OBJECTS_STAY = "Views, triggers, routines and events that the old logins have created stay, and go on working."
 
 
 @dataclass(frozen=True)
@@ -87,9 +91,14 @@ def no_address(order: DatabaseOrder) -> Decision:
 
 
 def ca_secret(plane: ControlPlane) -> str | None:
-    """Returns the name of the Secret with the database's CA. None without TLS, and empty if the plane names none."""
-    tls = plane.database.tls if plane.database else None
-    if tls is None or not tls.enabled:
+    """Returns the name of the Secret with the database's CA, or None if no CA is to be delivered.
+
+    The name is empty if the plane's TLS mode needs a CA and the plane names none.
+    """
+    if plane.database is None or not plane.database.tls.enabled:
+        return None
+    tls = plane.database.tls
+    if not tls.ca_bundle_secret_ref.name and not tls.mode.startswith("verify"):
         return None
     return tls.ca_bundle_secret_ref.name
 
@@ -124,10 +133,10 @@ def decide_delivery(order: DatabaseOrder, content: Content, live: Child | None) 
         credential_keys=KEYS,
     )
     undelivered = decide_secret(wanted, live, waiting=reasons.WAITING_FOR_CREDENTIALS, log="credential delivered")
-    return undelivered or _delivered(wanted, content)
+    return undelivered or _delivered(order, wanted, content)
 
 
-def _delivered(wanted: WantedSecret, content: Content) -> Decision:
+def _delivered(order: DatabaseOrder, wanted: WantedSecret, content: Content) -> Decision:
     to = content.address
     keys = (*KEYS, *(key for key in (CA, URL_KEY) if key in content.data))
     status = MariaDBDatabaseStatus(
@@ -141,8 +150,25 @@ def _delivered(wanted: WantedSecret, content: Content) -> Decision:
     message = (
         f"{mention(wanted.body)} holds {', '.join(keys)}; the database is reached at {to.host}:{to.port} from there."
     )
+    if warning := _describe_unenforced_tls(order):
+        message += f" {warning}"
     verdict = Verdict(type=reasons.DELIVERY_READY, status=True, reason=reasons.DELIVERED, message=message)
     return Decision(verdict=verdict, fields=fields)
+
+
+def _describe_unenforced_tls(order: DatabaseOrder) -> str:
+    """Returns a warning if the database uses TLS, and a client of the Secret may connect without it."""
+    database = order.plane.database
+    if database is None or not database.tls.enabled:
+        return ""
+    if ca_secret(order.plane) is None:
+        return (
+            f"The plane names no CA for the database, so there is no {CA}, and a delivered {URL_KEY} does not enforce"
+            " TLS. Turn TLS on in your client."
+        )
+    if order.spec.secret is not None and wants_url(order.spec) and not order.spec.secret.ca_file:
+        return f"The {URL_KEY} does not enforce TLS until spec.secret.caFile has the path at which you mount {CA}."
+    return ""
 
 
 def _describe_ca_secret(plane: ControlPlane) -> str:
@@ -159,10 +185,13 @@ def skipped(provision: Verdict) -> Verdict:
 
 def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> LiveCredential:
     """Describes the delivered credential for `rotate`. Its generation is the Unix time at which it was fetched."""
+    caveat = _OBJECTS_STAY
+    if any(OPEN_CONNECTIONS in condition.get("message", "") for condition in status.get("conditions") or ()):
+        caveat = f"{OPEN_CONNECTIONS} {caveat}"
     return LiveCredential(
         generation=_unix_time(status.get("credentialsRefreshedAt") or ""),
         revoked=_unix_time(status.get("credentialsRevokedUpTo") or ""),
-        caveat=OPEN_SESSIONS,
+        caveat=caveat,
     )
 
 

@@ -21,7 +21,7 @@ PROVISION = Step("provision_database", "provision a schema for {order}", _DATABA
 DELIVER = Step(
     "deliver_database", "deliver the credential of {order}", _DELIVERY, after=PROVISION, skipped=delivery.skipped
 )
-REVOKE_USERS = Stage("revoke the leases in OpenBao, which drops the SQL users, and delete the role")
+REVOKE_USERS = Stage("revoke the leases in OpenBao, close their connections, and delete the role")
 STOP_FETCHING = Stage("delete the ExternalSecret")
 REMOVE_SCHEMA = Stage("delete generator and Database, and drop or keep the schema and its claim")
 DELETE_LEFTOVERS = Stage("delete what has no owner to collect it")

@@ -25,7 +25,7 @@ from workflows.api.openbao import CLIENT, Bao, creds_path
 from workflows.api.orders.mariadbdatabase import DELETE, MariaDBDatabaseSpec
 from workflows.delivery.database_engine import Role
 from workflows.delivery.secret import delivered_secret, delivering_marks
-from workflows.mariadbdatabase import schema
+from workflows.mariadbdatabase import schema, users
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
 from workflows.reconcile.order import OrderRef
@@ -58,6 +58,9 @@ REFRESH_PASSED_ON = "c5c3.io/refresh-passed-on-at"
 REVOKED_UP_TO = "c5c3.io/revoked-up-to"
 """Annotation of the ExternalSecret: the credentials that were issued up to this time are revoked."""
 
+CONNECTIONS_LEFT = "c5c3.io/connections-left"
+"""Annotation of the ExternalSecret: the value of `REVOKED_UP_TO` at which connections could not be closed."""
+
 SKIP = "Skip"
 """mariadb-operator's cleanup policy that keeps the schema when its Database is deleted."""
 
@@ -84,6 +87,7 @@ class DatabaseOrder(Model):
     refresh: str = ""
     replaces: str = ""
     revokes: str = ""
+    connection_limit: int = 0
 
     @property
     def schema_name(self) -> str:
@@ -96,7 +100,7 @@ class DatabaseOrder(Model):
 
     @property
     def role(self) -> Role:
-        return schema.role(self.schema_name, self.plane.keystone_namespace)
+        return users.role(self.schema_name, self.plane.keystone_namespace, self.connection_limit)
 
     @property
     def role_name(self) -> str:
@@ -116,6 +120,10 @@ def credentials_name(order: OrderRef) -> str:
     return f"{prefix(order)}credentials"
 
 
+def database_name(order: OrderRef) -> str:
+    return f"{prefix(order)}database"
+
+
 def unrevoked_name(order: OrderRef) -> str:
     """Returns the name of the Lease that records that the users of a deleted order have not been revoked."""
     return f"{prefix(order)}unrevoked"
@@ -132,7 +140,7 @@ def claiming_role_name(order: OrderRef, plane_namespace: str) -> str:
 
 
 def checking_role_name(order: OrderRef, plane_namespace: str) -> str:
-    """Returns the name of the temporary role that looks users up on the server."""
+    """Returns the name of the temporary role that looks users up on the server, or closes their connections."""
     return f"order.{plane_namespace}.{prefix(order)}check"
 
 
@@ -193,7 +201,7 @@ def database(order: DatabaseOrder, live: Child | None = None) -> Body:
     labels = ownership_labels(order.ref)
     if live is None or SCHEMA_HASH in live.metadata.labels:
         labels = labels | schema_label(order.schema_name)
-    meta = {"name": f"{prefix(order.ref)}database", "namespace": order.plane.keystone_namespace, "labels": labels}
+    meta = {"name": database_name(order.ref), "namespace": order.plane.keystone_namespace, "labels": labels}
     return {"kind": DATABASE, "metadata": meta, "spec": spec}
 
 

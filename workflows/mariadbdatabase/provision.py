@@ -13,7 +13,7 @@ from workflows.api.meta import is_true
 from workflows.api.openbao import CLIENT
 from workflows.children.state import ready_detail
 from workflows.delivery import database_engine
-from workflows.mariadbdatabase import manifests, reasons, schema
+from workflows.mariadbdatabase import manifests, reasons, schema, users
 from workflows.mariadbdatabase.credential import has_fetched, refuse, wait
 from workflows.mariadbdatabase.manifests import SCHEMA_KEY, DatabaseOrder
 from workflows.reconcile.decision import Act, Decision, Write, write
@@ -46,6 +46,12 @@ def check_server_and_name(order: DatabaseOrder, seen: Seen) -> Decision | None:
     name = order.schema_name
     if not schema.is_identifier(name):
         message = f"{name!r} cannot be a schema: 1 to 64 of A-Z, a-z, 0-9 and _. Order under another databaseName."
+        return refuse(reasons.NAME_INVALID, message)
+    if not users.can_be_granted(name):
+        message = (
+            f"{name!r} is too long for a grant: MariaDB allows 64 characters, and each _ counts twice. Delete this"
+            " order, and create it again with a shorter databaseName."
+        )
         return refuse(reasons.NAME_INVALID, message)
     if schema.is_reserved(name):
         return refuse(reasons.NAME_RESERVED, f"{name!r} is the server's own schema. Order under another databaseName.")
@@ -85,7 +91,7 @@ def foreign_schema(order: DatabaseOrder, key: str) -> Decision:
         reasons.COLLISION,
         f"Schema {name!r} exists on the shared MariaDB and was not made for this order, so it is left alone: order"
         f" under another databaseName. If the schema is this order's own, from before a restore for example, a database"
-        f" administrator hands it over with ALTER DATABASE `{name}` COMMENT '{key}'.",
+        f" administrator hands it over with {schema.marking(name, key)}.",
     )
 
 
@@ -94,7 +100,8 @@ def users_are_left(order: DatabaseOrder) -> Decision:
     return refuse(
         reasons.COLLISION,
         f"Schema {order.schema_name!r} is not created, because SQL users of an earlier schema with that name would"
-        f" open it. Order under another databaseName. {schema.describe_drop(order.schema_name)}.",
+        f" open it. Order under another databaseName. {users.describe_lock(order.schema_name)}. If it lists none, the"
+        " MariaDB refuses to close their connections, and the administrator has to (SHOW PROCESSLIST, KILL).",
     )
 
 

@@ -24,7 +24,7 @@ from workflows.children.declared import Beside, Children
 from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.removal import EXTERNAL_SECRETS
 from workflows.delivery.secret import DELIVERED_SECRET
-from workflows.mariadbdatabase import manifests, schema
+from workflows.mariadbdatabase import manifests, users
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.order import OrderRef
@@ -156,7 +156,7 @@ def describe_missing_certificate(plane_namespace: str) -> str:
 
 
 def describe_unleased(schema_name: str, delivered: bytes) -> str:
-    return f"SQL users for which OpenBao has no lease to be dropped. {schema.describe_drop(schema_name, delivered)}"
+    return f"SQL users for which OpenBao has no lease to be locked. {users.describe_lock(schema_name, delivered)}"
 
 
 def describe_unchecked(schema_name: str) -> str:

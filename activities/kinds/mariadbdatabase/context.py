@@ -60,6 +60,10 @@ class DatabaseContext(StepContext):
     def role_name(self) -> str:
         return manifests.role_name(self.inputs.ref, self.inputs.order.plane_namespace)
 
+    @property
+    def checking_role_name(self) -> str:
+        return manifests.checking_role_name(self.inputs.ref, self.inputs.order.plane_namespace)
+
     @cached_property
     def order(self) -> DatabaseOrder:
         order = self.inputs.order
@@ -75,6 +79,7 @@ class DatabaseContext(StepContext):
             refresh=order.refresh,
             replaces=order.replaces,
             revokes=order.status["credentialsRefreshedAt"] if order.revokes else "",
+            connection_limit=self.options.database_connections,
         )
 
 

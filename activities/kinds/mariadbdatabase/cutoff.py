@@ -1,4 +1,4 @@
-"""Drops the SQL users of a MariaDBDatabase for a lockout. The schema stays.
+"""Ends the logins of a MariaDBDatabase for a lockout, and closes their connections. The schema stays.
 
 The role in OpenBao and the ExternalSecret are deleted too, so that nothing issues another user. After an undo, the
 order makes both again, and External Secrets fetches at once.
@@ -12,26 +12,25 @@ from activities.kinds.mariadbdatabase import unrevoked
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     find_openbao,
-    read_claim,
     read_client,
     request_deadline,
 )
-from activities.kinds.mariadbdatabase.revocation import fetched_user, has_users, remove_role
+from activities.kinds.mariadbdatabase.revocation import End, confirm_end, own_users, remove_role
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.lockout import Lockout
-from workflows.api.openbao import CLIENT, Bao
+from workflows.api.openbao import CLIENT
 from workflows.children.progress import Progress, done, impossible, of_removal, pending
 from workflows.children.removal import decide_removal
-from workflows.mariadbdatabase import delivery, kind, manifests, removal, schema
+from workflows.mariadbdatabase import delivery, kind, manifests, removal, users
 
 _WHAT = "database users"
 
 
 @implements(kind.DROP_USERS)
 async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
-    """Drops the order's SQL users for a lockout.
+    """Drops or locks the order's SQL users for a lockout.
 
     `revoke --undo` finishes that work too. If OpenBao fails then, the undo reports that and does not wait.
     """
@@ -64,24 +63,28 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
                 return pending(_WHAT, cause)
             if record is None:
                 return Progress()
-            remedy = schema.describe_drop(record.schema_name)
+            remedy = users.describe_lock(record.schema_name)
             return impossible(_WHAT, f"The order was deleted without revoking them. {cause} {remedy}.")
 
         schema_name = record.schema_name if record else await _declared_schema(ctx)
-        if await _is_claimed_by_another(ctx, schema_name):
-            schema_name = ""  # as after a restore. The users of that schema are not this order's
-        if remedy := await _users_without_lease(ctx, bao, schema_name):
+        own = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
+        async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(ctx.guard)) as session:
+            await ctx.guard.check()
+            end = await confirm_end(ctx, session, own)
+        if end is End.LOGINS_LEFT:
+            remedy = users.describe_lock(own.schema, own.delivered)
             return impossible(_WHAT, f"OpenBao has no lease for some of them. {remedy}.")
+        remark = delivery.OPEN_CONNECTIONS if end is End.UNCONFIRMED else ""
         if not could_fetch:
-            return done(_WHAT, delivery.OPEN_SESSIONS)
+            return done(_WHAT, remark)
         removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
     await remove_role(ctx, bao, ctx.guard)  # a fetch that was under way may have ended only now
-    return of_removal(_WHAT, removing, delivery.OPEN_SESSIONS)
+    return of_removal(_WHAT, removing, remark)
 
 
 async def _declared_schema(ctx: DatabaseContext) -> str:
     """Returns the schema that the order's Database names, or an empty string. A lockout does not read the order."""
-    name = f"{manifests.prefix(ctx.inputs.ref)}database"
+    name = manifests.database_name(ctx.inputs.ref)
     try:
         keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
         listed = await keystone.list(DATABASE, ctx.plane.keystone_namespace, name=name)
@@ -90,21 +93,3 @@ async def _declared_schema(ctx: DatabaseContext) -> str:
     except (Unregistered, BadKubeconfig) as error:
         raise ClusterError("reaching Keystone's cluster", 0, "Unregistered", str(error)) from None
     return next((manifests.schema_of(raw["spec"], name) for raw in listed["items"]), "")
-
-
-async def _is_claimed_by_another(ctx: DatabaseContext, schema_name: str) -> bool:
-    plane = ctx.plane
-    mariadb = plane.database.cluster_ref.name if plane.database else ""
-    name = manifests.claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, mariadb, schema_name)
-    claim = await read_claim(ctx, name)
-    return claim is not None and claim.holder != ctx.inputs.ref.workflow_id
-
-
-async def _users_without_lease(ctx: DatabaseContext, bao: Bao, schema_name: str) -> str:
-    """Returns the remedy if users have survived the revocation, as after a restore of OpenBao. Otherwise empty."""
-    delivered = await fetched_user(ctx)
-    async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(ctx.guard)) as session:
-        await session.revoke(ctx.role_name)  # a fetch may have come between the revocation and the role's deletion
-        if not await has_users(ctx, session, schema_name, delivered):
-            return ""
-    return schema.describe_drop(schema_name, delivered)

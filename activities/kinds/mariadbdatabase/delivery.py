@@ -75,7 +75,7 @@ async def _deliver(ctx: DatabaseContext, content: Content, values: dict[str, byt
 
 
 def _values(ctx: DatabaseContext, to: Address, credential: dict[str, bytes], ca: bytes | None) -> dict[str, bytes]:
-    """Returns the data of the delivered Secret. `ca` is None without TLS."""
+    """Returns the data of the delivered Secret. `ca` is None if no CA is delivered."""
     user = credential.get("username", b"")
     password = credential.get("password", b"")
     values = {
@@ -105,7 +105,7 @@ async def _read_server(ctx: DatabaseContext) -> Child | None:
 
 
 async def _read_ca(ctx: DatabaseContext) -> bytes | None:
-    """Returns the database's CA certificate. None without TLS, and empty while the certificate is missing."""
+    """Returns the database's CA certificate. None if there is none to deliver, and empty while it is missing."""
     name = delivery.ca_secret(ctx.plane)
     if name is None:
         return None

@@ -28,7 +28,8 @@ from activities.kinds.mariadbdatabase.context import (
     request_deadline,
 )
 from activities.kinds.mariadbdatabase.delivery import deliver_database
-from activities.kinds.mariadbdatabase.revocation import has_grant, has_users
+from activities.kinds.mariadbdatabase.revocation import End, confirm_end, own_users, try_closing
+from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.errors import with_status
@@ -37,7 +38,8 @@ from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.api.openbao import CLIENT, Bao
 from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
-from workflows.mariadbdatabase import credential, kind, manifests, provision, reasons, removal, schema
+from workflows.mariadbdatabase import credential, kind, manifests, provision, reasons, removal, schema, users
+from workflows.mariadbdatabase.credential import ServerReport
 from workflows.mariadbdatabase.manifests import SCHEMA_HASH
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Key, Seen, fingerprint
@@ -45,7 +47,7 @@ from workflows.reconcile.observed import Key, Seen, fingerprint
 _log = logging.getLogger(__name__)
 
 _CHECK_SECONDS = 1.5
-"""Time limit for looking up a user. A MariaDB that hangs must not make OpenBao count as slow."""
+"""Time limit for looking up a user or a schema. A MariaDB that hangs must not make OpenBao count as slow."""
 
 _TIME_RESOLUTION = 1.0
 """The pause before a requested fetch. The time of a fetch identifies its credential, and has whole seconds."""
@@ -100,33 +102,34 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     if not prerequisites.verdict.status:
         return prerequisites
 
-    dropped_user = ""
+    report = ServerReport()
     if ctx.guard is not None or ctx.inputs.order.was_ready:
         async with _session(ctx, inputs.client) as session:
             stored_role = await session.read_role(order.role_name)
-            if refusal := await _claim_schema(ctx, projection.seen, session):
+            if refusal := await _claim_schema(ctx, projection.seen, session, has_role=stored_role is not None):
                 return refusal
             if unwritten := await _write_role(ctx, session, stored_role):
                 return unwritten
-            if credential.must_revoke(order, projection.seen):
-                await _revoke_all(ctx, session, inputs.user)
-            elif await _has_lost_access(ctx, projection.seen, session, inputs.user):
-                dropped_user = fingerprint(inputs.user)
+            report = await _ask_server(ctx, projection.seen, session, inputs.user)
+            if credential.must_revoke(order, projection.seen) and ctx.guard is not None:
+                end = await _revoke_all(ctx, ctx.guard, session)
+                # The record of the revocation requests the next user, so a dropped user needs no request of its own.
+                report = replace(report, dropped_user="", connections_left=end is End.UNCONFIRMED)
     elif ctx.inputs.order.status.get("roleName") != order.role_name:
         return _role_is_due(ctx)  # the poll of a waiting order relies on the status, or it would log in every time
-    return await _fetch(ctx, projection, dropped_user)
+    return await _fetch(ctx, projection, report)
 
 
-async def _fetch(ctx: DatabaseContext, projection: Projection, dropped_user: str) -> Decision:
+async def _fetch(ctx: DatabaseContext, projection: Projection, report: ServerReport) -> Decision:
     """Creates the Database and the children that fetch the credential, and passes on a request for a new one."""
     order = ctx.order
     is_requested = bool(credential.new_requests(order, projection.seen))
     if is_requested and ctx.guard is not None:
         await asyncio.sleep(_TIME_RESOLUTION)
-    if dropped_user or is_requested:
+    if report.dropped_user or is_requested:
         projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(order.ref))
     with with_status(roleName=order.role_name):
-        return await projection.drive(lambda seen: credential.decide_credential(order, seen, dropped_user))
+        return await projection.drive(lambda seen: credential.decide_credential(order, seen, report))
 
 
 # -- reads -------------------------------------------------------------------------------------------------------------
@@ -201,21 +204,24 @@ async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncItera
         yield session
 
 
-async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session) -> Decision | None:
+async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session, *, has_role: bool) -> Decision | None:
     """Creates the schema with the order's key as its comment. Returns a refusal if a foreign schema has the name.
 
     This comes before the Database is created, because mariadb-operator would adopt any schema.
     """
     order = ctx.order
     has_database = seen.of(manifests.database(order)) is not None
-    # An order that has a role and a Database has claimed its schema already. A Database without a role in the status
-    # comes from a restore. It is checked, because the schema may have got another owner since the backup.
-    if ctx.guard is None or (has_database and not order.new):
+    # An order that has a role and a Database has claimed its schema already. After a restore, the role is missing in
+    # the status or in OpenBao. That order is checked, because the schema may have got another owner since the backup.
+    was_served = has_database and not order.new
+    if ctx.guard is None or (was_served and has_role):
         return None
 
     claim = await read_claim(ctx, manifests.claim(order))
     if claim is not None and claim.holder != order.ref.workflow_id:
         return provision.name_taken(order)
+    if was_served:
+        return None
     if claim is not None:
         key = claim.key
     elif order.new and not has_database:
@@ -257,7 +263,7 @@ async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | Non
     A read-only check cannot write, and returns a decision that has the order reconciled instead.
     """
     order = ctx.order
-    if stored is not None and schema.same_role(stored, order.role):
+    if stored is not None and users.same_role(stored, order.role):
         return None
     if ctx.guard is None:
         return _role_is_due(ctx)
@@ -265,7 +271,7 @@ async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | Non
     with with_status(roleName=order.role_name):  # the write may have succeeded although its response was lost
         await session.write_role(order.role_name, order.role)
         written = await session.read_role(order.role_name)
-        if written is None or not schema.same_role(written, order.role):
+        if written is None or not users.same_role(written, order.role):
             text = f"OpenBao stores database role {order.role_name} otherwise than it was written"
             raise OpenBaoError(f"{text}: remove what changes it there", transient=False)
     _log.info("role written", extra={**ctx.log, "role": order.role_name, "repaired": stored is not None})
@@ -278,35 +284,56 @@ def _role_is_due(ctx: DatabaseContext) -> Decision:
     return provision.role_unwritten(ctx.order)
 
 
-async def _revoke_all(ctx: DatabaseContext, session: Session, user: bytes) -> None:
-    """Revokes every credential of the order. Raises `OpenBaoError` if an issued user still has access.
+async def _revoke_all(ctx: DatabaseContext, guard: WriteGuard, session: Session) -> End:
+    """Ends every login of the order, and closes their connections. Raises `OpenBaoError` if a user can still log in.
 
     Call it before the next credential is fetched, because it would revoke that one too.
     """
-    if ctx.guard is None:
-        return
-    await ctx.guard.check()
-    await session.revoke(ctx.order.role_name)
-    if await has_users(ctx, session, ctx.schema_name, user):
-        remedy = schema.describe_drop(ctx.schema_name, user)
+    own = await own_users(ctx, ctx.schema_name, ctx.plane.keystone_namespace)
+    await guard.check()
+    await try_closing(ctx, session, own)
+    await session.revoke(ctx.role_name)
+    end = await confirm_end(ctx, session, own)
+    if end is End.LOGINS_LEFT:
+        remedy = users.describe_lock(own.schema, own.delivered)
         text = f"an SQL user still has access, because OpenBao has no lease for it. {remedy}"
         raise OpenBaoError(text, transient=False)
-    _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.order.role_name})
+    _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.role_name})
+    return end
+
+
+async def _ask_server(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> ServerReport:
+    """Checks the delivered user and the schema's mark. A check that fails reports no fault."""
+    if ctx.inputs.order.paused or not user:
+        return ServerReport()
+    dropped_user = ""
+    lost_key = ""
+    try:
+        if await _has_lost_access(ctx, seen, session, user):
+            dropped_user = fingerprint(user)
+        lost_key = await _find_lost_key(ctx, session)
+    except OpenBaoError as error:
+        _log.info("the delivered user and its schema could not be checked: %s", error, extra=ctx.log)
+    return ServerReport(dropped_user, lost_key)
 
 
 async def _has_lost_access(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> bool:
-    """True if the MariaDB reports that the delivered user has been dropped or has no grant."""
-    order = ctx.inputs.order
-    if order.paused or not user:
-        return False
+    """True if the MariaDB reports that the delivered user has been dropped or locked, or has no grant."""
     # A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
-    if order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
+    if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
         return False
-    try:
-        return not await has_grant(ctx, session, user, _CHECK_SECONDS)
-    except OpenBaoError as error:
-        _log.info("the delivered user could not be checked: %s", error, extra=ctx.log)
-        return False
+    checking = users.checking(user, ctx.plane.keystone_namespace)
+    return not await session.run(ctx.checking_role_name, checking, _CHECK_SECONDS)
+
+
+async def _find_lost_key(ctx: DatabaseContext, session: Session) -> str:
+    """Returns the order's key if its schema has another comment, and otherwise an empty string."""
+    claim = await read_claim(ctx, manifests.claim(ctx.order))
+    if claim is None or claim.holder != ctx.inputs.ref.workflow_id or not claim.key:
+        return ""
+    owning = schema.owning(ctx.schema_name, claim.key, ctx.plane.keystone_namespace)
+    has_key = await session.run(ctx.checking_role_name, owning, _CHECK_SECONDS)
+    return "" if has_key else claim.key
 
 
 def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:

@@ -29,8 +29,8 @@ from activities.kinds.mariadbdatabase.context import (
     read_client,
     request_deadline,
 )
-from activities.kinds.mariadbdatabase.revocation import fetched_user, has_users, remove_role
-from activities.kinds.mariadbdatabase.schema import LeavingSchema, drop_schema, find_schema, settle_claim
+from activities.kinds.mariadbdatabase.revocation import End, confirm_end, fetched_user, remove_role
+from activities.kinds.mariadbdatabase.schema import LeavingSchema, drop_schema, find_schema, free_name, settle_claim
 from activities.kinds.mariadbdatabase.unrevoked import Unrevoked
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
@@ -41,8 +41,9 @@ from workflows.api.kinds import CERTIFICATE, DATABASE, MARIADB, SECRET, VAULT_DY
 from workflows.api.openbao import CLIENT, Bao
 from workflows.children.declared import Children
 from workflows.children.removal import Removing, decide_removal
-from workflows.mariadbdatabase import kind, manifests, removal, schema
+from workflows.mariadbdatabase import kind, manifests, removal, schema, users
 from workflows.mariadbdatabase.removal import DATABASES, FETCHES, GENERATORS, Fate
+from workflows.mariadbdatabase.users import Users
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.observed import Seen, child_of
 
@@ -138,11 +139,19 @@ async def _without_login(ctx: DatabaseContext, guard: WriteGuard, record: Unrevo
     is_early = since is not None and datetime.now(UTC) < since + removal.CERTIFICATE_WAIT
     if is_early and not is_issued(await read_client(ctx)) and await _has_certificate(ctx):
         return (removal.describe_missing_certificate(namespace),)
+    if record is not None and not may_have_users and _is_of_this_deletion(ctx, record):
+        # The record is obsolete, for example because the users had ended earlier and another order has the name now.
+        await unrevoked.delete(ctx, guard, record)
     if may_have_users:
-        remedy = schema.describe_drop(ctx.schema_name, await fetched_user(ctx))
+        remedy = users.describe_lock(ctx.schema_name, await fetched_user(ctx))
         text = "the SQL users of schema %r are not revoked, and work until their leases expire. %s"
         _log.error(text, ctx.schema_name, remedy, extra={**ctx.log, "role": ctx.role_name})
     return ()
+
+
+def _is_of_this_deletion(ctx: DatabaseContext, record: Unrevoked) -> bool:
+    deleted = ctx.inputs.order.deleted
+    return deleted is not None and record.missing_since is not None and record.missing_since >= deleted
 
 
 async def _has_certificate(ctx: DatabaseContext) -> bool:
@@ -177,26 +186,20 @@ async def _may_have_users(ctx: DatabaseContext, record: Unrevoked | None) -> boo
 
 
 async def _confirm(ctx: DatabaseContext, guard: WriteGuard, bao: Bao) -> tuple[str, ...]:
-    """Asks the MariaDB for users that the revocation has missed. Returns what the deletion waits for."""
-    delivered = await fetched_user(ctx)
+    """Has the MariaDB confirm that the access has ended. Returns what the deletion waits for."""
+    own = Users(ctx.schema_name, await fetched_user(ctx), ctx.plane.keystone_namespace)
     async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(guard)) as session:
         await guard.check()
         try:
-            if not await has_users(ctx, session, ctx.schema_name, delivered):
-                return ()
-            await session.revoke(ctx.role_name)  # a fetch may have come just before the role was deleted
-            if not await has_users(ctx, session, ctx.schema_name, delivered):
-                return ()
+            end = await confirm_end(ctx, session, own, drop_locked=True)
         except OpenBaoError as error:
-            if error.closed or error.status == HTTPStatus.FORBIDDEN:
-                # CobaltCore's policy and onboarding allow no statements, and its orders have to be deletable.
-                _log.warning("the end of the SQL users is not checked: %s", error, extra=ctx.log)
-                return ()
             if error.status != HTTPStatus.INTERNAL_SERVER_ERROR:
                 raise
             _log.warning("the deletion waits: %s", error, extra=ctx.log)
             return (removal.describe_unchecked(ctx.schema_name),)
-    return (removal.describe_unleased(ctx.schema_name, delivered),)
+    if end is End.LOGINS_LEFT:
+        return (removal.describe_unleased(own.schema, own.delivered),)
+    return ()
 
 
 async def _remove_schema(
@@ -229,6 +232,8 @@ async def _remove_schema(
     if not removing.left or ctx.plane_is_gone:
         # The name also stays claimed while users are left that would open the next schema.
         has_users_left = leaving.fate is Fate.UNKEYED and await unrevoked.read(ctx) is not None
+        if leaving.fate is Fate.UNKEYED and not has_users_left:
+            await _free_name(ctx, guard, leaving)
         await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT if has_users_left else leaving.fate)
     return removing
 
@@ -250,6 +255,19 @@ async def _drop(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None, leavin
             raise
     await settle_claim(ctx, guard, leaving.claim_name, fate)
     return ()
+
+
+async def _free_name(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSchema) -> None:
+    """Drops the definers of a schema that mariadb-operator has dropped."""
+    if ctx.plane_is_gone or not await _may_have_users(ctx, None):
+        return
+    bao = await _find_openbao(ctx)
+    client = await read_client(ctx)
+    if bao is None or not is_issued(client):
+        return
+    async with ctx.openbao.session(bao, client, request_deadline(guard)) as session:
+        await guard.check()
+        await free_name(ctx, session, leaving)
 
 
 async def _revoke(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None) -> bool:

@@ -1,25 +1,51 @@
-"""Ends the SQL users of a MariaDBDatabase, for its removal and for a lockout."""
+"""Ends the logins of a MariaDBDatabase and closes their connections, for a removal, a lockout and `rotate --now`.
+
+Connections are closed before the logins end, because a dropped user's connection that has left the schema can no longer
+be recognised, and may hold locks. They are closed again afterwards, because programs reconnect. `confirm_end` then asks
+the MariaDB, because a revocation also succeeds after OpenBao has lost its leases.
+"""
 
 from __future__ import annotations
 
-from activities.clients.errors import OpenBaoError, UsersStay
+import logging
+from contextlib import suppress
+from enum import Enum
+from http import HTTPStatus
+
+from activities.clients.errors import NotServed, OpenBaoError, UsersStay
 from activities.clients.openbao.sessions import Session
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     decoded,
     is_issued,
+    read_claim,
     read_client,
     reissuing_untrusted_certificate,
     request_deadline,
 )
 from activities.projection.guard import WriteGuard
-from workflows.api.kinds import SECRET
+from workflows.api.kinds import DATABASE, SECRET
 from workflows.api.openbao import Bao
-from workflows.mariadbdatabase import manifests, schema
+from workflows.delivery.database_engine import Role, keystone_namespace_of
+from workflows.mariadbdatabase import manifests, schema, users
+from workflows.mariadbdatabase.users import Users
+
+_log = logging.getLogger(__name__)
+
+_CLOSING_SECONDS = 3.0
+"""The time limit of a closing whose failure is only logged. It leaves time for the revocation."""
+
+
+class End(Enum):
+    """The MariaDB's answer after a revocation."""
+
+    CONFIRMED = "no user can log in, and their connections are closed"
+    LOGINS_LEFT = "users for which OpenBao has no lease can still log in"
+    UNCONFIRMED = "OpenBao or the MariaDB refuses the statements, so connections may stay"
 
 
 async def remove_role(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, seconds: float = 60.0) -> bool:
-    """Revokes the leases of the order's role in OpenBao, which drops its SQL users, and then deletes the role.
+    """Revokes the leases of the order's role in OpenBao, closes their connections, and then deletes the role.
 
     Returns False if no login is possible, because the client certificate is gone or OpenBao's address is unknown.
     Raises `UsersStay` if OpenBao cannot reach the MariaDB.
@@ -27,18 +53,21 @@ async def remove_role(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, 
     client = await read_client(ctx)
     if bao is None or not is_issued(client):
         return False
-    checking_role = manifests.checking_role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
     try:
         async with (
             reissuing_untrusted_certificate(ctx),
             ctx.openbao.session(bao, client, request_deadline(guard, seconds)) as session,
         ):
             await guard.check()
-            await session.revoke(ctx.role_name)
+            stored = await session.read_role(ctx.role_name)
+            if stored is None:
+                await session.revoke(ctx.role_name)  # leases outlast their role
+            else:
+                await _revoke_role(ctx, session, stored)
             await guard.check()
             await session.delete_role(ctx.role_name)
-            if await session.read_role(checking_role) is not None:  # an interrupted check has left it
-                await session.delete_role(checking_role)
+            if await session.read_role(ctx.checking_role_name) is not None:  # an interrupted check has left it
+                await session.delete_role(ctx.checking_role_name)
     except UsersStay:
         raise
     except OpenBaoError as error:
@@ -47,25 +76,88 @@ async def remove_role(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, 
     return True
 
 
-async def has_grant(ctx: DatabaseContext, session: Session, user: bytes, seconds: float | None = None) -> bool:
-    """True if the MariaDB reports that this user exists and has a grant on a schema."""
-    role_name = manifests.checking_role_name(ctx.inputs.ref, ctx.plane.namespace)
-    return await session.run(role_name, schema.checking(user, ctx.plane.keystone_namespace), seconds)
+async def _revoke_role(ctx: DatabaseContext, session: Session, stored: Role) -> None:
+    """Takes schema and server from the role, because the order, the plane or Keystone's cluster may be gone."""
+    schema_name = users.granted_schema(stored)
+    if schema_name and stored.get("revocation_statements") != users.revocation(schema_name):
+        # The role of an earlier release would drop the definers. OpenBao keeps the fields that a write omits.
+        await session.write_role(ctx.role_name, {"revocation_statements": users.revocation(schema_name)})
+    own = await own_users(ctx, schema_name, keystone_namespace_of(stored))
+    await try_closing(ctx, session, own)
+    await session.revoke(ctx.role_name)
+    await try_closing(ctx, session, own)
 
 
-async def has_users(ctx: DatabaseContext, session: Session, schema_name: str, delivered: bytes) -> bool:
-    """True if the MariaDB still has the delivered user, or any issued user with a grant on the schema.
+async def try_closing(ctx: DatabaseContext, session: Session, own: Users) -> None:
+    """Closes the users' connections. A failure is only logged, because it must not keep the logins from ending."""
+    if not own.are_known:
+        return
+    try:
+        if not await session.run(ctx.checking_role_name, users.closing(own), _CLOSING_SECONDS):
+            _log.info("the MariaDB refuses to close connections", extra=ctx.log)
+    except OpenBaoError as error:
+        _log.info("connections to the MariaDB could not be closed: %s", error, extra=ctx.log)
 
-    A revocation proves nothing, because it succeeds and drops no user after OpenBao has lost its leases.
+
+async def confirm_end(ctx: DatabaseContext, session: Session, own: Users, *, drop_locked: bool = False) -> End:
+    """Checks that no user can log in after a revocation, and closes the connections that are left.
+
+    drop_locked  also drops the locked users that define nothing
     """
-    role = schema.without_users(schema_name, delivered, ctx.plane.keystone_namespace)
-    if not role["creation_statements"]:
-        return False  # neither the schema nor a user is known
-    return not await session.run(manifests.checking_role_name(ctx.inputs.ref, ctx.plane.namespace), role)
+    if not own.are_known:
+        return End.CONFIRMED
+    role_name = ctx.checking_role_name
+    try:
+        if not await session.run(role_name, users.without_logins(own)):
+            await session.revoke(ctx.role_name)  # a fetch may have come just after the revocation
+            if not await session.run(role_name, users.without_logins(own)):
+                return End.LOGINS_LEFT
+        if await session.run(role_name, users.closing(own, drop_locked=drop_locked)):
+            return End.CONFIRMED
+        cause = "The MariaDB has refused. OpenBao's user needs the privileges PROCESS and CONNECTION ADMIN"
+    except OpenBaoError as error:
+        if not refuses_statements(error):
+            raise
+        cause = f"The end of its SQL users is not checked either. {error}"
+    _log.warning("connections to schema %r may stay open. %s", own.schema, cause, extra=ctx.log)
+    return End.UNCONFIRMED
+
+
+def refuses_statements(error: OpenBaoError) -> bool:
+    """True if OpenBao runs no statements for the product, as with CobaltCore's policy or onboarding."""
+    return error.closed or error.status == HTTPStatus.FORBIDDEN
+
+
+async def own_users(ctx: DatabaseContext, schema_name: str, keystone_namespace: str) -> Users:
+    """Identifies the order's users. Only the fetched user counts if another order has claimed the schema by now."""
+    if not schema.is_identifier(schema_name) or await _is_claimed_by_another(ctx, schema_name):
+        schema_name = ""
+    return Users(schema_name, await fetched_user(ctx), keystone_namespace)
 
 
 async def fetched_user(ctx: DatabaseContext) -> bytes:
     """Returns the name of the SQL user that External Secrets has fetched last. It is empty without that Secret."""
     name = manifests.credentials_name(ctx.inputs.ref)
-    secret = await ctx.management.get(SECRET, ctx.inputs.order.plane_namespace, name)
+    secret = await ctx.read_once(ctx.management, SECRET, ctx.inputs.order.plane_namespace, name)
     return decoded(secret).get("username", b"")
+
+
+async def _is_claimed_by_another(ctx: DatabaseContext, schema_name: str) -> bool:
+    order = ctx.inputs.order
+    if plane := ctx.inputs.plane:
+        mariadb = plane.database.cluster_ref.name if plane.database else ""
+        name = manifests.claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, mariadb, schema_name)
+    else:
+        name = manifests.claim_of(order.plane_key, "", order.plane_namespace, await _former_server(ctx), schema_name)
+    claim = await read_claim(ctx, name)
+    return claim is not None and claim.holder != ctx.inputs.ref.workflow_id
+
+
+async def _former_server(ctx: DatabaseContext) -> str:
+    """Returns the name of the MariaDB of a plane that is gone. Only the order's Database may still have it."""
+    name = manifests.database_name(ctx.inputs.ref)
+    with suppress(NotServed):
+        listed = await ctx.management.list(DATABASE, ctx.inputs.order.plane_namespace, name=name)
+        for database in listed["items"]:
+            return str(database["spec"]["mariaDbRef"].get("name", ""))
+    return ""

@@ -9,6 +9,7 @@ from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.openbao.sessions import Session
 from activities.kinds.mariadbdatabase.context import DatabaseContext, read_claim, read_client, request_deadline
+from activities.kinds.mariadbdatabase.revocation import refuses_statements
 from activities.projection import claims
 from activities.projection.guard import WriteGuard
 from workflows.api.kinds import MARIADB
@@ -110,9 +111,23 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
     if not dropped and with_data and leaving.had_database:
         # After a drop by hand, mariadb-operator creates the schema again, without the key.
         dropped = await session.run(role_name, schema.clearing(name, leaving.namespace))
+    if dropped and leaving.had_database:
+        await free_name(ctx, session, leaving)
     text = "schema dropped" if dropped else "a schema is left alone because it is not the order's"
     _log.info(text, extra=_details(ctx))
     return Fate.RELEASED
+
+
+async def free_name(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) -> None:
+    """Drops the locked users of a schema that is gone, and stops an event that has started just before the drop.
+
+    A refusal holds nothing, because the next schema of this name is created only after the same statement.
+    """
+    try:
+        await session.run(ctx.checking_role_name, schema.freeing(ctx.schema_name, leaving.namespace))
+    except OpenBaoError as error:
+        if not refuses_statements(error):
+            raise
 
 
 async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str, fate: Fate) -> None:

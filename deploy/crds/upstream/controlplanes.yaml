@@ -137,7 +137,7 @@ spec:
                               type: string
                               enum: [disabled, prefer, require, verify-ca, verify-full]
                             caBundleSecretRef:
-                              description: Secret with the certificate authority, under ca.crt.
+                              description: Secret with the certificate authority, under ca.crt. The modes verify-ca and verify-full need it.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                               properties:
@@ -145,7 +145,7 @@ spec:
                                   description: The Secret's metadata.name.
                                   type: string
                                 key:
-                                  description: Key that holds the bundle.
+                                  description: Is ignored. The key is always ca.crt.
                                   type: string
                             clientCertSecretRef:
                               description: Secret with the client certificate.

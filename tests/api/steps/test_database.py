@@ -55,9 +55,9 @@ async def ordering(world: World) -> Ordering:
 
 READS = (
     "mariadbdatabases", "controlplanes", "mariadbs", "databases", "certificates", "secretstores", "secrets",
-    "vaultdynamicsecrets", "externalsecrets", "secrets", "secrets", "leases",
+    "vaultdynamicsecrets", "externalsecrets", "secrets", "secrets", "leases", "leases",
 )  # fmt: skip
-"""The reads for a Ready order. The Lease is that of a lockout.
+"""The reads for a Ready order. The Leases are a lockout and the schema's claim.
 
 The Secrets are the client certificate, the credential and the delivered one.
 """
@@ -187,7 +187,7 @@ async def test_first_reconciliation_writes_each_object_once_and_the_second_write
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert writes(asked) == []
     assert sorted(one.resource for one in asked) == sorted(READS)
-    assert ordering.openbao.calls[calls:] == ["login", "read", "check", "close"]
+    assert ordering.openbao.calls[calls:] == ["login", "read", "check", "check", "close"]
 
 
 @pytest.mark.row("M29")
@@ -538,6 +538,19 @@ async def test_ca_certificate_is_delivered_only_while_tls_is_enabled(ordering: O
     assert (await ordering.status(ref))["secretKeys"][-1] == "password"
 
 
+@pytest.mark.row("M21")
+async def test_url_without_a_ca_file_is_reported_as_not_enforcing_tls(ordering: Ordering) -> None:
+    tls = {"mode": "verify-full", "caBundleSecretRef": {"name": "ca"}}
+    await ordering.plane(infrastructure={"database": {"clusterRef": {"name": "mariadb"}, "tls": tls}})
+    meta = {"name": "ca", "namespace": ordering.world.plane_ns}
+    await ordering.admin.create(SECRET, {"metadata": meta, "data": {"ca.crt": b64encode(b"PEM").decode()}})
+    ref = await ordering.ready(secret={"formats": ["URL"]})
+    assert "TLS until spec.secret.caFile" in (await ordering.conditions(ref))["DeliveryReady"]["message"]
+    await ordering.edit(ref, secret={"caFile": "/ca.crt"})
+    await ordering.world.reconcile(ref)
+    assert "TLS" not in (await ordering.conditions(ref))["DeliveryReady"]["message"]
+
+
 @pytest_asyncio.fixture
 async def operator_there(ordering: Ordering) -> AsyncIterator[None]:
     """The kinds of mariadb-operator on the target cluster, for as long as a test needs them there."""
@@ -824,8 +837,10 @@ async def test_teardown_revokes_a_second_time_for_credentials_fetched_meanwhile(
     await ordering.delete(ref)
     calls = len(ordering.openbao.calls)
     await ordering.taken_down(ref)
-    session = ["login", "revoke", "delete", "read", "close"]
-    assert ordering.openbao.calls[calls:] == [*session, "login", "check", "close", *session]
+    first = ["login", "read", "kill", "revoke", "kill", "delete", "read", "close"]
+    confirmation = ["login", "check", "kill", "close"]
+    second = ["login", "read", "revoke", "delete", "read", "close"]
+    assert ordering.openbao.calls[calls:] == [*first, *confirmation, *second]
 
 
 @pytest.mark.row("M25")

@@ -19,7 +19,7 @@ from deploy.local.parts import openbao, operator
 from tests.support.stack.databases import CLIENT, LOGIN, LOGOUT, Estate, Witness, estate
 from tests.support.stack.stage import Stage, unique
 from workflows.api.openbao import Bao
-from workflows.mariadbdatabase.schema import role, same_role
+from workflows.mariadbdatabase.users import role, same_role
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(1800)]
 

@@ -171,7 +171,8 @@ async def test_a_failed_revocation_keeps_the_role_and_the_children(real_stack: S
         )
         assert f'database role "{order.role}"' in condition(held, "Ready")["message"]
         asked = await until(witness.asked, logged_out)
-        assert not [one for one in asked if one.startswith("delete")], "the role stays while its leases are there"
+        deletes = {one for one in asked if one.startswith("delete")}
+        assert deletes == {order.check[-1]}, "the role stays while its leases are there"
         assert await ground.role(order.role) is not None
         assert len(await order.children()) == 5
         assert await order.secret() is not None
@@ -195,11 +196,12 @@ async def test_a_user_without_a_lease_holds_the_deletion_and_users_dropped_by_ha
         await asyncio.to_thread(mariadb.execute, real_stack.stack, (grant, ()), *drops)
         await order.delete()
         held = await until(order.live, lambda live: "no lease" in condition(live, "Ready").get("message", ""))
-        query = re.search("SELECT .*'", condition(held, "Ready")["message"])[0]
+        query = re.search(r"SELECT .*\)", condition(held, "Ready")["message"])[0]
         assert [row[0] for row in await asyncio.to_thread(mariadb.execute, real_stack.stack, (query, ()))] == [unleased]
 
-        await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"DROP USER '{unleased}'@'%'", ()))
+        await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"ALTER USER '{unleased}'@'%' ACCOUNT LOCK", ()))
         await order.handle.signal("resync")
         await order.gone()
         await until(order.children, lambda found: not found)
         assert (await ground.role(order.role), await ground.leases(order.role)) == (None, [])
+        assert await order.users() == set()

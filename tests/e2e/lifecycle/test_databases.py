@@ -85,7 +85,9 @@ async def test_order_gets_a_schema_and_a_credential_limited_to_that_schema(real_
             "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';",
             f"GRANT ALL PRIVILEGES ON `{escaped}`.* TO '{{{{name}}}}'@'%';",
         ]
-        assert role["revocation_statements"] == ["DROP USER IF EXISTS '{{name}}'@'%';"]
+        lock, drop_unless_definer = role["revocation_statements"]
+        assert lock == "ALTER USER IF EXISTS '{{name}}'@'%' ACCOUNT LOCK;"
+        assert "DROP USER IF EXISTS" in drop_unless_definer
         database = await order.live_database()
         assert database is not None
         assert database["spec"]["mariaDbRef"] == {"name": "mariadb", "waitForIt": True}
@@ -194,9 +196,10 @@ async def test_teardown_revokes_leases_before_deleting_children_and_retain_keeps
     moments = await witness.moments()
     asked = [what for _, what in moments]
     at = asked.index(revoke)  # a reconciliation for the refresh may precede the teardown
-    assert asked[at - 1 : at + 4] == [LOGIN, revoke, f"delete {path}", f"read {path}-check", LOGOUT]
+    assert asked[at - 5 : at] == [LOGIN, f"read {path}", *order.check]
+    assert asked[at + 1 : at + 7] == [*order.check, f"delete {path}", f"read {path}-check", LOGOUT]
     await until(witness.asked, logged_out)
-    role_deleted, _ = moments[at + 1]
+    role_deleted, _ = moments[at + 4]
     mine = [one for one in requests(real_stack.stack, "management", since) if order.name in one.name]
     assert role_deleted < min(one.at for one in mine if one.verb == "delete"), "the role is gone before anything else"
     assert removed_in(real_stack, role_deleted, order.name) == [

@@ -182,7 +182,7 @@ async def test_repeated_resyncs_and_a_worker_restart_create_no_database_user_and
     assert (await order.describe()).get("nextLookSeconds") is None, "a Ready order polls"
     witness, read = Witness(real_stack), f"read database/mariadb/roles/{order.role}"
     await order.resync()
-    assert await witness.asked() == [LOGIN, read, *order.check, LOGOUT]
+    assert await witness.asked() == [LOGIN, read, *order.check, *order.check, LOGOUT], "its user and its mark"
 
     witness = Witness(real_stack)
     audits = [(Audit(real_stack.stack), order.namespace), (Audit(real_stack.stack), ground.namespace)]

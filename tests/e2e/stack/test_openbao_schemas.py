@@ -1,4 +1,4 @@
-"""Schema ownership: the actual effect of the statements on a real MariaDB, through a real OpenBao."""
+"""The effect of the statements on schemas, users and connections of a real MariaDB, through a real OpenBao."""
 
 from __future__ import annotations
 
@@ -26,16 +26,20 @@ from deploy.local.parts import mariadb, openbao
 from deploy.local.ports import is_free
 from deploy.openbao.bootstrap import Bootstrap, Reviewer
 from deploy.openbao.layout import Encryption, Tenant
+from tests import ROOT
+from tests.support.pages import blocks
+from tests.support.stack.sql_program import OBJECTS, TABLES, is_open
 from tests.unit.deploy.test_openbao_bootstrap import JWT
 from workflows.api.openbao import Bao
-from workflows.mariadbdatabase.schema import CHARACTER_SET, COLLATION, claiming, clearing, dropping, role
+from workflows.mariadbdatabase.schema import CHARACTER_SET, COLLATION, claiming, clearing, dropping, freeing
+from workflows.mariadbdatabase.users import Users, closing, role, without_logins
 
 NAME = "order.openstack.reports-12345678-database-claim"
 
 
 @dataclass
 class Bank:
-    """Connections to two servers, with case-sensitive and case-insensitive schema names."""
+    """Connections to two servers, with case-sensitive and case-insensitive names. The second has no events."""
 
     stack: Stack
     folding: Stack
@@ -43,6 +47,28 @@ class Bank:
     def sql(self, *statements: str, folding: bool = False) -> list[str]:
         rows = mariadb.execute(self.folding if folding else self.stack, *((each, ()) for each in statements))
         return [str(row[0]) for row in rows]
+
+    def issue(self, schema, namespace="openstack", limit=0):
+        """Returns a new user's name, a function that connects as that user, and a function that ends its lease."""
+        client = openbao.connection(self.stack).client()
+        name = f"order.openstack.{schema}-{namespace}"
+        client.write_data(f"database/mariadb/roles/{name}", data=role(schema, namespace, limit))
+        issued = client.read(f"database/mariadb/creds/{name}")
+        user, password = issued["data"]["username"], issued["data"]["password"]
+        port = (self.folding if namespace == "folding" else self.stack).ports["mariadb"]
+
+        def connect(*statements):
+            made = pymysql.connect(
+                host="127.0.0.1", port=port, user=user, password=password, database=schema, autocommit=True
+            )
+            for text in statements:
+                made.cursor().execute(text)
+            return made
+
+        return user, connect, lambda: client.sys.revoke_lease(issued["lease_id"])
+
+    def has_user(self, user, *, folding=False):
+        return user in self.sql("SELECT User FROM mysql.user", folding=folding)
 
     @asynccontextmanager
     async def session(self) -> AsyncIterator[Session]:
@@ -94,7 +120,7 @@ def bank(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bank]:
     with (
         serving(made, openbao.OpenBao()),
         serving(made, mariadb.MariaDB()),
-        serving(folds, mariadb.MariaDB(), *options),
+        serving(folds, mariadb.MariaDB(), "--event-scheduler=DISABLED", *options),
     ):
         asyncio.run(openbao._initialise(made))
         asyncio.run(openbao._unseal(made))
@@ -220,3 +246,125 @@ async def test_claim_on_an_unreachable_server_raises_a_transient_error(bank: Ban
     with pytest.raises(OpenBaoError, match="connection refused") as caught:
         await session.run(NAME, claiming("reports", "u1", "away"))
     assert caught.value.transient
+
+
+@pytest.mark.parametrize("namespace", ["openstack", "folding"])
+async def test_definers_are_locked_and_others_dropped_whatever_the_case_of_the_name(bank, session, namespace):
+    folding = namespace == "folding"
+    own = Users("Mixed_Case", b"", namespace)
+    assert await session.run(NAME, claiming(own.schema, "u1", namespace, is_new=True))
+    steps = [TABLES, *([text] for text in OBJECTS if not (folding and "EVENT" in text))]
+    names, connections = [], []
+    for statements in steps:
+        user, connect, end_lease = bank.issue(own.schema, namespace)
+        names.append(user)
+        connections.append(connect(*statements))
+        assert not await session.run(NAME, without_logins(own))
+        end_lease()
+    assert await session.run(NAME, without_logins(own))
+    assert all(map(is_open, connections))
+
+    assert await session.run(NAME, closing(own, drop_locked=True))
+    assert not any(map(is_open, connections))
+    assert [user for user in names if bank.has_user(user, folding=folding)] == names[1:]
+
+    assert await session.run(NAME, dropping(own.schema, "u1", namespace, with_data=True))
+    assert await session.run(NAME, freeing(own.schema, namespace))
+    assert not any(bank.has_user(user, folding=folding) for user in names)
+
+
+async def test_new_schema_is_closed_to_the_connections_and_locked_users_of_an_earlier_one(bank, session):
+    assert await session.run(NAME, claiming("wiki", "u1", "openstack", is_new=True))
+    connections = []
+    for statements in (TABLES, (OBJECTS[0], "USE information_schema")):
+        user, connect, end_lease = bank.issue("wiki")
+        connections.append(connect(*statements))
+        end_lease()
+    assert await session.run(NAME, claiming("wiki", "u1", "openstack", is_new=True))
+    assert not await session.run(NAME, claiming("wiki", "u2", "openstack", is_new=True))
+    assert all(map(is_open, connections))
+
+    bank.sql("DROP DATABASE wiki")
+    assert await session.run(NAME, claiming("wiki", "u2", "openstack", is_new=True))
+    assert (any(map(is_open, connections)), bank.has_user(user)) == (False, False)
+
+
+async def test_user_stays_locked_if_its_lease_ends_while_a_table_cannot_be_searched(bank, session):
+    bank.sql("CREATE DATABASE busy")
+    user, connect, end_lease = bank.issue("busy")
+    creating = asyncio.create_task(asyncio.to_thread(connect, "CREATE TABLE slow AS SELECT SLEEP(100) AS a"))
+    while "User sleep" not in await asyncio.to_thread(bank.sql, "SELECT STATE FROM information_schema.PROCESSLIST"):
+        assert not creating.done()
+    end_lease()
+    assert (bank.has_user(user), creating.done()) == (True, False)
+
+    assert await session.run(NAME, closing(Users("busy", b"", "openstack")))
+    with pytest.raises(pymysql.OperationalError):
+        await creating
+
+
+@pytest.mark.parametrize("state", ["DROP TABLE t", "LOCK TABLES t WRITE, v WRITE"])
+async def test_broken_or_locked_view_keeps_its_definer_and_no_other_user(bank, state):
+    bank.sql("CREATE OR REPLACE DATABASE broken")
+    definer, connect, end_definer = bank.issue("broken")
+    other, _, end_other = bank.issue("broken")
+    with connect(*TABLES, OBJECTS[0], state):
+        end_definer()
+        end_other()
+    assert (bank.has_user(definer), bank.has_user(other)) == (True, False)
+
+
+@pytest.mark.parametrize("privilege", ["PROCESS", "CONNECTION ADMIN"])
+async def test_closing_reports_a_user_of_openbao_that_has_only_one_of_its_two_privileges(bank, session, privilege):
+    bank.sql(
+        "CREATE DATABASE IF NOT EXISTS guarded",
+        "CREATE OR REPLACE USER weak IDENTIFIED BY 'weak'",
+        f"GRANT SELECT, CREATE USER, {privilege} ON *.* TO weak",
+    )
+    tenant = Tenant("openstack", "weak", f"127.0.0.1:{bank.stack.ports['mariadb']}")
+    config = {**tenant.connection("weak"), "username": "weak"}
+    openbao.connection(bank.stack).client().write_data(f"database/mariadb/config/{tenant.name}", data=config)
+    _, connect, _ = bank.issue("guarded")
+    with connect() as connection:
+        assert not await session.run(NAME, closing(Users("guarded", b"", "weak")))
+        assert is_open(connection)
+
+
+async def test_user_of_another_template_is_closed_if_it_is_delivered_and_is_never_kept(bank, session):
+    bank.sql("CREATE DATABASE custom")
+    tenant = Tenant("openstack", "custom", f"127.0.0.1:{bank.stack.ports['mariadb']}")
+    config = {**tenant.connection(mariadb.root_password(bank.stack)), "username_template": "app_{{random 8}}"}
+    openbao.connection(bank.stack).client().write_data(f"database/mariadb/config/{tenant.name}", data=config)
+    user, connect, end_lease = bank.issue("custom", "custom")
+    connection = connect(*TABLES, OBJECTS[0])
+    end_lease()
+    assert await session.run(NAME, closing(Users("custom", user.encode(), "custom")))
+    assert (is_open(connection), bank.has_user(user)) == (False, False)
+
+
+async def test_connection_limit_counts_for_each_login(bank):
+    bank.sql("CREATE DATABASE limited")
+    (_, first, _), (_, second, _) = bank.issue("limited", limit=2), bank.issue("limited", limit=2)
+    with first(), first(), second(), pytest.raises(pymysql.OperationalError, match="max_user_connections"):
+        first()
+
+
+async def test_statements_of_the_manual_lock_a_user_and_mend_a_dropped_definer(bank):
+    bank.sql("CREATE DATABASE manual")
+    user, connect, _ = bank.issue("manual")
+    list_logins, lock = blocks(ROOT / "docs/how-to/restore.md", "sql")
+    list_objects, mend, list_connections = blocks(ROOT / "docs/upgrades.md", "sql")
+
+    def run(block):
+        text = block.text.replace("invoices", "manual").replace("v-kubernetes-order.open-AbCdEfGh", user)
+        return bank.sql(*text.split(";")[:-1])
+
+    with connect(*TABLES, *OBJECTS) as connection:
+        assert run(list_logins) == [user]
+        run(lock)
+        assert (run(list_logins), run(list_objects)) == ([], [])
+        bank.sql(f"DROP USER '{user}'")
+        assert run(list_objects) == ["VIEW", "TRIGGER", "PROCEDURE", "EVENT"]
+        assert str(connection.thread_id()) in run(list_connections)
+    run(mend)
+    assert bank.sql("CALL manual.p(1)", "SELECT a FROM manual.v") == ["2"]

@@ -29,8 +29,9 @@ class SqlError(Exception):
 class Schema:
     """A schema, and the order or person it was made for.
 
-    others  earlier owners of the name; MariaDB grants by name, so their privileges outlive a schema
-    held    a session has an open transaction on one of its tables
+    others    earlier owners of the name; MariaDB grants by name, so their privileges outlive a schema
+    held      a session has an open transaction on one of its tables
+    definers  the users that its views, triggers, routines and events run as
     """
 
     maker: str
@@ -39,23 +40,44 @@ class Schema:
     others: tuple[str, ...] = ()
     collation: str = ""
     held: bool = False
+    definers: set[str] = field(default_factory=set)
+
+
+@dataclass(frozen=True)
+class Connection:
+    """`schema` is the current one, or empty."""
+
+    user: str
+    schema: str
+    order: str
 
 
 @dataclass
 class FakeMariaDB:
     """Schemas and users by name. Each user has a schema and an order.
 
-    trespasses  schemas dropped by, or opened to, a party other than their owner
+    locked       the users that cannot log in. They are not among `users`
+    connections  they outlast their user and their schema
+    may_kill     OpenBao's user may close connections
+    trespasses   schemas dropped by, or opened to, a party other than their owner
     """
 
     schemas: dict[str, Schema] = field(default_factory=dict)
     users: dict[str, tuple[str, str]] = field(default_factory=dict)
+    locked: dict[str, tuple[str, str]] = field(default_factory=dict)
+    connections: list[Connection] = field(default_factory=list)
+    may_kill: bool = True
     up: bool = True
     trespasses: list[str] = field(default_factory=list)
 
     @property
     def comments(self) -> dict[str, str]:
         return {name: schema.comment for name, schema in self.schemas.items()}
+
+    def connect(self, user: str, *, to_schema: bool = True) -> Connection:
+        schema, order = self.users[user]
+        self.connections.append(Connection(user, schema if to_schema else "", order))
+        return self.connections[-1]
 
     def execute(self, statement: str, by: str) -> None:
         """Runs a statement. Only the statements of the product and of the operator are supported."""
@@ -81,6 +103,34 @@ class FakeMariaDB:
 
     def _drop_user(self, by: str, name: str) -> None:
         self.users.pop(name, None)
+        self.locked.pop(name, None)
+
+    def lock(self, by: str, name: str) -> None:
+        if name in self.users:
+            self.locked[name] = self.users.pop(name)
+
+    def _drop_unless_definer(self, by: str, user: str, name: str) -> None:
+        if name not in self.schemas or user not in self.schemas[name].definers:
+            self._drop_user(by, user)
+
+    def _kill(self, by: str, statement: str) -> None:
+        """Runs a block that closes connections, and may drop locked users."""
+        name = next(iter(re.findall(r"p\.DB=[^']*'(\w+)'", statement)), None)
+        if "IF NOT EXISTS" in statement and name in self.schemas:
+            return
+        granted = {user for user, (schema, _) in (self.users | self.locked).items() if schema == name}
+        delivered = [bytes.fromhex(user).decode() for user in re.findall(r"p\.USER=X'(\w+)'", statement)]
+        found = [one for one in self.connections if one.user in (*granted, *delivered) or one.schema == name]
+        if self.may_kill:
+            self.connections = [one for one in self.connections if one not in found]
+            for one in found:
+                if one.order != by and one.user in self.users:
+                    self.trespasses.append(f"{by} closes a connection of {one.order}")
+        if "DROP USER" in statement:
+            for user in granted & self.locked.keys():
+                self._drop_unless_definer(by, user, name)
+        if found and not self.may_kill:
+            raise SqlError(_SEVERAL_ROWS)
 
     def _grant(self, by: str, name: str, user: str) -> None:
         name = name.replace("\\_", "_")
@@ -127,13 +177,16 @@ _STATEMENTS: Mapping[str, Callable[..., None]] = {
     r"^SET .*SCHEMA_NAME='(\w+)' AND SCHEMA_COMMENT<>'([\w-]+)'": FakeMariaDB._fail_if_not,
     r"^SET .*TABLE_SCHEMA='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_used,
     r"^SET .*SCHEMA_NAME='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_by_hand,
-    r"^SET .*REPLACE\(Db.*?='(\w+)' AND User LIKE '[^']+'( AND NOT EXISTS)?": FakeMariaDB._fail_with_users,
-    r"^SET .*SELECT User FROM mysql.db WHERE User=X'(\w+)'": FakeMariaDB._fail_with_grant,
-    r"^SET .*mysql.db WHERE User=X'(\w+)'": FakeMariaDB._fail_without_grant,
+    r"^SET .*REPLACE\(Db.*?=[^']*'(\w+)'.*account_locked'\)\)( AND NOT EXISTS)?": FakeMariaDB._fail_with_users,
+    r"^SET .*NOT EXISTS.* User=X'(\w+)'.*account_locked": FakeMariaDB._fail_without_grant,
+    r"^SET .* User=X'(\w+)'.*account_locked": FakeMariaDB._fail_with_grant,
     r"^SET .*TABLE_SCHEMA='(\w+)'": FakeMariaDB._fail_if_full,
     r"^CREATE DATABASE IF NOT EXISTS `(\w+)`(?: COLLATE (\w+))?(?:.* COMMENT '([\w-]+)')?": FakeMariaDB._create,
     r"^(SET STATEMENT lock_wait_timeout=1 FOR )?DROP DATABASE IF EXISTS `(\w+)`": FakeMariaDB._drop,
     r"^CREATE USER '([\w-]+)'": FakeMariaDB._create_user,
+    r"^ALTER USER IF EXISTS '([\w-]+)'@'%' ACCOUNT LOCK": FakeMariaDB.lock,
+    r"^\[\"BEGIN NOT ATOMIC (.*KILL CONNECTION.*)": FakeMariaDB._kill,
+    r"^\[\"BEGIN NOT ATOMIC .* IF '([\w-]+)' LIKE .*TABLE_SCHEMA='(\w+)'": FakeMariaDB._drop_unless_definer,
     r"^DROP USER IF EXISTS '([\w-]+)'": FakeMariaDB._drop_user,
     r"^GRANT ALL PRIVILEGES ON `([\w\\]+)`\.\* TO '([\w-]+)'": FakeMariaDB._grant,
 }

@@ -46,6 +46,7 @@ class FakeOpenBao(OpenBao):
         self.refuse: dict[str, OpenBaoError] = {}
         self.servers: list[Bao] = []
         self._users = 0
+        self._issued_with: dict[str, Body] = {}
 
     @asynccontextmanager
     async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Any]:
@@ -82,7 +83,7 @@ class FakeOpenBao(OpenBao):
             case "GET", "database/mariadb/roles":
                 return (200, {"data": self.roles[name]}) if name in self.roles else (404, {"errors": []})
             case "POST", "database/mariadb/roles":
-                self.roles[name] = body or {}
+                self.roles[name] = {**self.roles.get(name, {}), **(body or {})}
             case "DELETE", "database/mariadb/roles":
                 self.roles.pop(name, None)
             case "GET", "database/mariadb/creds":
@@ -90,13 +91,19 @@ class FakeOpenBao(OpenBao):
             case "POST", "sys/leases/revoke-prefix/database/mariadb/creds":
                 for user in [each for each, role in self.leases.items() if role == name]:
                     try:
-                        self.mariadb.execute(f"DROP USER IF EXISTS '{user}'", order_of(name))
+                        self.end_lease(user)
                     except Away as error:
                         return 500, {"errors": [str(error)]}
-                    del self.leases[user]
             case _:
                 return 404, {"errors": [f"no handler for route {path}"]}
         return 204, {}
+
+    def end_lease(self, user: str) -> None:
+        """Runs the role's present statements, or without the role those that it had at the beginning of the lease."""
+        name = self.leases[user]
+        for statement in self.roles.get(name, self._issued_with[user])["revocation_statements"]:
+            self.mariadb.execute(statement.replace("{{name}}", user), order_of(name))
+        del self.leases[user]
 
     def _issue(self, name: str) -> tuple[int, Body]:
         if name not in self.roles:
@@ -109,6 +116,7 @@ class FakeOpenBao(OpenBao):
         except (Away, SqlError) as error:
             return 500, {"errors": [f"1 error occurred:\n\t* {error}\n\n"]}
         self.leases[user] = name
+        self._issued_with[user] = self.roles[name]
         return 200, {"data": {"username": user, "password": f"p-{self._users}"}}
 
 
@@ -138,7 +146,10 @@ class _Recorded:
     async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
         """A refused operation still takes effect, as if its response were lost."""
         result = await self.session.run(name, role, seconds)
-        self.openbao.record("check" if "mysql.db" in role["creation_statements"][0] else "run")
+        if "KILL" in role["creation_statements"][0]:
+            self.openbao.record("kill")
+        else:
+            self.openbao.record("check" if name.endswith("-check") else "run")
         return result
 
 

@@ -97,6 +97,7 @@ class Database(Placed):
     cluster: str = "management"
     schema: str = ""
     policy: str = ""
+    with_url: bool = False
 
     def __post_init__(self) -> None:
         self.stage = self.estate.stage
@@ -120,7 +121,7 @@ class Database(Placed):
 
     @property
     def check(self) -> list[str]:
-        """The requests to OpenBao that look up the delivered user."""
+        """The requests to OpenBao that run one check on the MariaDB, or close connections."""
         steps = (("create", "roles"), ("read", "creds"), ("delete", "roles"))
         return [f"{operation} database/mariadb/{what}/{self.role}-check" for operation, what in steps]
 
@@ -138,6 +139,7 @@ class Database(Placed):
         spec: Object = {"controlPlaneRef": {"name": self.estate.name, "namespace": self.estate.namespace}}
         spec |= {"databaseName": self.schema} if self.schema else {}
         spec |= {"deletionPolicy": self.policy} if self.policy else {}
+        spec |= {"secret": {"formats": ["URL"]}} if self.with_url else {}
         meta = {"name": self.name, "namespace": self.namespace}
         return {"apiVersion": "c5c3.io/v1alpha1", "kind": "MariaDBDatabase", "metadata": meta, "spec": spec}
 
@@ -171,6 +173,15 @@ class Database(Placed):
         """Forces a refresh as a user would."""
         mark = {"metadata": {"annotations": {"force-sync": secrets.token_hex(4)}}}
         await self.estate.patch(EXTERNALS, f"{self.prefix}-credentials", mark)
+
+    async def refresh_and_end_older_leases(self) -> None:
+        """Does what two days do. The leases expire by themselves, after they have been shortened to a second."""
+        older, before = await self.estate.leases(self.role), await self.delivered()
+        await self.refresh()
+        await until(self.delivered, lambda data: data["username"] != before["username"])
+        for lease in older:
+            await asyncio.to_thread(self.estate.bao.sys.renew_lease, f"database/mariadb/creds/{self.role}/{lease}", 1)
+        await until(lambda: self.estate.leases(self.role), set(older).isdisjoint)
 
     async def annotate(self, **annotations: str | None) -> None:
         change = {"metadata": {"annotations": annotations}}
@@ -219,7 +230,7 @@ class Database(Placed):
         try:
             await self.sql(data, "SELECT 1")
         except pymysql.err.OperationalError as error:
-            if error.args[0] != 1045:
+            if error.args[0] not in (1045, 4151):  # the user is unknown, or locked
                 raise
             return False
         return True

@@ -27,6 +27,7 @@ class Databases(Story):
         super().__init__(korc, real)
         self.ordering = Ordering(self.world)
         self.mariadb, self.engine = self.ordering.mariadb, self.ordering.openbao
+        self.has_programs = False
         self._retained: Schema | None = None
         self._abandoned: set[str] = set()
         self._deleted_by_hand: set[str] = set()
@@ -52,6 +53,24 @@ class Databases(Story):
             await self.somebody_drops()
         await self.ordering.operator.turn()
         await self.ordering.eso.turn()
+        if self.has_programs:
+            await self._programs_work()
+
+    async def _programs_work(self) -> None:
+        """Each order's program connects with the delivered login, and creates a view."""
+        for name in self.orders:
+            if await self.ordering.secret(self.ref(name)) is None:
+                continue
+            user = (await self.ordering.delivered(self.ref(name))).get("username")
+            if user in self.mariadb.users and not any(one.user == user for one in self.mariadb.connections):
+                self.mariadb.connect(user)
+                there = self.mariadb.schemas.get(SCHEMA)
+                if there is not None and there.maker == self._maker(name):
+                    there.definers.add(user)
+
+    @event("the tenants start their programs", weight=4)
+    async def programs_start(self) -> None:
+        self.has_programs = True
 
     async def _note_orders_that_may_give_up(self) -> None:
         """A deletion may go on without the revocation once the certificate has been missing for five minutes."""
@@ -118,7 +137,11 @@ class Databases(Story):
 
     @event("somebody creates the schema", weight=3)
     async def somebody_creates(self) -> None:
-        self.mariadb.schemas.setdefault(SCHEMA, self._foreign_schema(*map(order_of, self.engine.roles)))
+        roles = list(self.engine.roles)
+        for name in self.orders:  # the role of a revoked order is only in its status
+            if (live := await self.find(name)) and (role := live.get("status", {}).get("roleName")):
+                roles.append(role)
+        self.mariadb.schemas.setdefault(SCHEMA, self._foreign_schema(*map(order_of, roles)))
 
     def _foreign_schema(self, *granted: str) -> Schema:
         """granted  the orders that have had a schema of this name"""
@@ -181,6 +204,7 @@ class Databases(Story):
     async def heals(self) -> None:
         await super().heals()
         await self.cert_manager_is_back()
+        await self.ordering.certificate()
         await self.mariadb_answers()
         await self.replica_is_back()
         self.engine.up = True
@@ -193,8 +217,11 @@ class Databases(Story):
         await super().holds()
         assert not self.mariadb.trespasses, self.mariadb.trespasses[0]
         await self._retained_schema_stays()
+        for there in self.mariadb.schemas.values():
+            assert there.definers <= {*self.mariadb.users, *self.mariadb.locked}, "a definer was dropped"
         for name in set(self.orders) - self._abandoned:
             users = [user for user, (_, maker) in self.mariadb.users.items() if maker == self._maker(name)]
+            users += [one.user for one in self.mariadb.connections if one.order == self._maker(name)]
             if users and await self.find(name) is None:
                 assert name in self._unrevoked, f"the user {users[0]!r} outlives the order {name!r}"
                 await self._unrevoked_users_are_on_record(name)
@@ -228,7 +255,7 @@ class Databases(Story):
         return self.mariadb.schemas
 
     def logins(self) -> set[str]:
-        return set(self.mariadb.users)
+        return {*self.mariadb.users, *(one.user for one in self.mariadb.connections)}
 
     async def nothing_is_left(self) -> None:
         await super().nothing_is_left()
@@ -237,5 +264,7 @@ class Databases(Story):
             f"schema {name!r}" for name, one in self.mariadb.schemas.items() if one.maker not in (SOMEBODY, retained)
         ]
         left += [f"user {user!r} for schema {schema!r}" for user, (schema, _) in self.mariadb.users.items()]
+        left += [f"locked user {user!r}" for user, (_, maker) in self.mariadb.locked.items() if maker != retained]
+        left += [f"connection of {one.user!r}" for one in self.mariadb.connections]
         left += [f"role {name!r}" for name in self.engine.roles]
         assert not left, f"what was made for orders is left: {', '.join(left)}"

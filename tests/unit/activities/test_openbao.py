@@ -38,7 +38,8 @@ from tests.support.fakes.scripted_openbao import (
 )
 from tests.support.telemetry import Told
 from workflows.api.openbao import Bao
-from workflows.mariadbdatabase.schema import claiming, role
+from workflows.mariadbdatabase.schema import claiming
+from workflows.mariadbdatabase.users import role
 
 JWT = "eyJhbGciOi.the-jwt.signature"
 

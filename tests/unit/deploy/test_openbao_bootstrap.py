@@ -19,7 +19,7 @@ from deploy.local.ports import is_free
 from deploy.openbao.__main__ import parser, run
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.layout import Tenant
-from workflows.mariadbdatabase import schema
+from workflows.mariadbdatabase import users
 
 # The server checks only the format.
 JWT = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJyZXZpZXdlciJ9.c2ln"
@@ -163,11 +163,11 @@ def test_operator_can_write_roles_only_for_the_connections_of_planes(connection:
     client = connection.client()
     client.token = client.auth.token.create(policies=["c5c3-operator"], ttl="5m")["auth"]["client_token"]
     path = "database/mariadb/roles/order.openstack.reports-12345678-database"
-    client.write_data(path, data=schema.role("reports", "openstack"))
+    client.write_data(path, data=users.role("reports", "openstack"))
     assert client.read(path)["data"]["db_name"] == "keystone-openstack"
     for other in ("billing", "glance-openstack", ""):
         with pytest.raises(hvac.exceptions.Forbidden):
-            client.write_data(path, data={**schema.role("reports", "openstack"), "db_name": other})
+            client.write_data(path, data={**users.role("reports", "openstack"), "db_name": other})
     client.delete(path)
 
 

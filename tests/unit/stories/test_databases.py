@@ -59,6 +59,25 @@ KNOWN: dict[str, Sequence[str]] = {
         "a replica is down",
         "the order 'two' is placed, and deleted a minute later; a minute passes",
     ),
+    "a certificate that is lost after the users have ended, while another order claims the name": (
+        "the order 'one' is placed, and deleted a minute later; 10 s pass",
+        "the client certificate is lost for 3000 seconds",
+        "the order 'two' is placed",
+        "a backup is made; a minute passes",
+        "the order 'one' is placed, and deleted a minute later",
+        "the order 'one' is placed, and deleted a minute later",
+    ),
+    "the connection of a deleted order, and the next order's schema": (
+        "the tenants start their programs",
+        "the order 'one' is placed, and deleted a minute later; a minute passes",
+        "the order 'two' is placed; a minute passes",
+    ),
+    "a revocation that finds the users of a deleted order once the certificate is back": (
+        "the order 'one' is placed; a minute passes",
+        "the client certificate is lost for 3000 seconds",
+        "the order 'one' is deleted; 10 minutes pass",
+        "the namespace is revoked",
+    ),
     "a retained schema whose order lost its finalizer": (
         "the order 'two' is placed; a minute passes",
         "OpenBao stops answering",

@@ -37,7 +37,7 @@ EXPECTED = {
     "KeystoneApplicationCredential": Requests(38, 24, 40),
     "KeystoneService": Requests(59, 24, 41),
     "KeystoneCatalogEntry": Requests(38, 7, 19),
-    "MariaDBDatabase": Requests(38, 13, 27),
+    "MariaDBDatabase": Requests(38, 14, 28),
     "RabbitMQVhost": Requests(38, 20, 29),
 }
 

@@ -16,7 +16,7 @@ from workflows.children.removal import Removing
 from workflows.delivery import database_engine
 from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_name
-from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema
+from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema, users
 from workflows.mariadbdatabase.credential import decide_credential
 from workflows.mariadbdatabase.kind import KIND
 from workflows.mariadbdatabase.manifests import DatabaseOrder
@@ -190,16 +190,32 @@ def test_the_servers_own_schemas_are_reserved_in_any_case() -> None:
 
 
 def test_openbao_role_has_exactly_the_expected_statements_and_ttls() -> None:
-    assert schema.role("tenant_a_b", "openstack") == {
+    assert users.role("tenant_a_b", "openstack") == {
         "db_name": "keystone-openstack",
         "creation_statements": [
             "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';",
             "GRANT ALL PRIVILEGES ON `tenant\\_a\\_b`.* TO '{{name}}'@'%';",
         ],
-        "revocation_statements": ["DROP USER IF EXISTS '{{name}}'@'%';"],
+        "revocation_statements": [
+            "ALTER USER IF EXISTS '{{name}}'@'%' ACCOUNT LOCK;",
+            users.revocation("tenant_a_b")[1],
+        ],
         "default_ttl": 172800,
         "max_ttl": 259200,
     }
+
+
+@pytest.mark.parametrize(
+    ("grant", "name"),
+    [
+        ("GRANT ALL PRIVILEGES ON `Tenant\\_a`.* TO x", "Tenant_a"),
+        ("GRANT ALL PRIVILEGES ON `tenant_a`.* TO x", "tenant_a"),
+        ("GRANT ALL PRIVILEGES ON `tenant%`.* TO x", ""),
+        ("GRANT ALL PRIVILEGES ON `a'b`.* TO x", ""),
+    ],
+)
+def test_schema_is_read_from_a_stored_grant_only_if_it_is_an_identifier(grant, name):
+    assert users.granted_schema({"creation_statements": ["CREATE USER x", grant]}) == name
 
 
 def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
@@ -224,8 +240,8 @@ def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
 
 @pytest.mark.parametrize("ttl", [172800, "172800", "172800s", "48h", "48h0m0s", "2d"])
 def test_a_stored_role_compares_equal_whatever_unit_its_times_have(ttl: object) -> None:
-    wanted = schema.role("a", "ns")
-    assert schema.same_role({**wanted, "default_ttl": ttl, "rollback_statements": []}, wanted)
+    wanted = users.role("a", "ns")
+    assert users.same_role({**wanted, "default_ttl": ttl, "rollback_statements": []}, wanted)
 
 
 @pytest.mark.parametrize(
@@ -236,13 +252,13 @@ def test_a_stored_role_compares_equal_whatever_unit_its_times_have(ttl: object) 
         {"default_ttl": "soon"},
         {"default_ttl": True},
         {"creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';"]},
-        {"creation_statements": list(reversed(schema.role("a", "ns")["creation_statements"]))},
+        {"creation_statements": list(reversed(users.role("a", "ns")["creation_statements"]))},
         {"db_name": "keystone-other"},
     ],
 )
 def test_stored_role_with_any_changed_field_compares_unequal(change: Object) -> None:
-    wanted = schema.role("a", "ns")
-    assert not schema.same_role({**wanted, **change}, wanted)
+    wanted = users.role("a", "ns")
+    assert not users.same_role({**wanted, **change}, wanted)
 
 
 # -- gates -------------------------------------------------------------------------------------------------------------
@@ -667,7 +683,10 @@ def test_ca_is_delivered_with_tls_and_removed_without_it() -> None:
     ("tls", "name"),
     [
         ({"mode": "verify-full", "caBundleSecretRef": {"name": "ca"}}, "ca"),
-        ({"mode": "require"}, ""),
+        ({"mode": "require", "caBundleSecretRef": {"name": "ca"}}, "ca"),
+        ({"mode": "verify-ca"}, ""),
+        ({"mode": "require"}, None),
+        ({"mode": "prefer"}, None),
         ({"mode": "disabled", "caBundleSecretRef": {"name": "ca"}}, None),
         ({"caBundleSecretRef": {"name": "ca"}}, None),
         ({}, None),

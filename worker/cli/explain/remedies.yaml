@@ -583,7 +583,8 @@
           help: >-
             Read its conditions and events: `kubectl -n {plane_namespace} describe mariadb`
         DatabaseNameInvalid:
-          meaning: The schema's name has more than 64 characters, or others than letters, digits and `_`.
+          meaning: >-
+            The schema's name has other characters than letters, digits and `_`, or more than 64. Each `_` counts twice.
           who: tenant
           help: Delete the order, and create it again with a valid `spec.databaseName`.
           in_message: true

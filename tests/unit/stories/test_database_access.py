@@ -1,0 +1,196 @@
+"""The end of a database's access, when a system refuses or another order has the schema. Each runs in memory."""
+
+from __future__ import annotations
+
+import pytest
+
+from activities.clients.errors import OpenBaoError
+from tests.support import clock
+from tests.support.fakes.rules import V2_6
+from tests.support.runner import Runner
+from tests.support.stories.databases import SCHEMA, Databases
+from tests.support.stories.known import in_memory
+from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.story import ready
+from workflows.api.kinds import LEASE
+from workflows.api.requests import ROTATE_NOW
+from workflows.mariadbdatabase import manifests
+from workflows.mariadbdatabase.delivery import OPEN_CONNECTIONS, live_credential
+
+
+async def connected(story, name="one"):
+    """Places the order, and returns its user, which has a connection."""
+    await story.is_placed(name)
+    await story.turns(8)
+    user = (await story.ordering.delivered(story.ref(name)))["username"]
+    story.mariadb.connect(user)
+    return user
+
+
+async def credential(story, name):
+    live = await story.find(name)
+    return live_credential(live["spec"], live["status"]), live["metadata"]["uid"]
+
+
+async def rotate_now(story, name):
+    leaked, uid = await credential(story, name)
+    await story.world.annotate(story.ref(name), ROTATE_NOW, leaked.name(uid))
+    await story.turns(4)
+    successor, _ = await credential(story, name)
+    assert successor.generation > successor.revoked == leaked.generation
+    return successor.caveat
+
+
+async def revoke(story, name):
+    (access,) = await LockedOut(story).take()
+    assert access.done
+    return access.message
+
+
+async def delete(story, name):
+    await story.delete(name)
+    await story.ordering.taken_down(story.ref(name))
+    return ""
+
+
+def play(scenario):
+    async def whole():
+        story = Databases(V2_6)
+        await story.begins()
+        await scenario(story)
+
+    clock.run(whole())
+
+
+ENDS = pytest.mark.parametrize("end", [rotate_now, revoke, delete])
+
+
+@ENDS
+def test_connection_without_a_current_schema_is_closed_before_its_user_is_dropped(end):
+    async def scenario(story):
+        story.mariadb.connect(await connected(story, "two"), to_schema=False)
+        await story.is_refreshed("two")
+        await story.turns(4)
+        assert len(story.mariadb.connections) == 2
+        assert OPEN_CONNECTIONS not in await end(story, "two")
+        assert story.mariadb.connections == []
+
+    play(scenario)
+
+
+@ENDS
+def test_program_that_reconnects_just_before_its_login_ends_is_closed_too(end):
+    async def scenario(story):
+        await connected(story, "two")
+        end_lease = story.engine.end_lease
+
+        def reconnecting(user):
+            story.mariadb.connect(user)
+            end_lease(user)
+
+        story.engine.end_lease = reconnecting
+        await end(story, "two")
+        assert story.mariadb.connections == []
+
+    play(scenario)
+
+
+@ENDS
+def test_role_of_an_earlier_release_is_updated_before_it_drops_a_definer(end):
+    async def scenario(story):
+        user = await connected(story, "two")
+        story.mariadb.schemas[SCHEMA].definers.add(user)
+        (role,) = story.engine.roles.values()
+        role["revocation_statements"] = ["DROP USER IF EXISTS '{{name}}'@'%';"]
+        await end(story, "two")
+        assert list(story.mariadb.locked) == [user]
+
+    play(scenario)
+
+
+@ENDS
+@pytest.mark.parametrize("refusing", ["MariaDB", "OpenBao"])
+def test_logins_end_despite_a_refusal_to_close_connections_and_that_is_reported(end, refusing, caplog):
+    async def scenario(story):
+        user = await connected(story, "two")
+        story.mariadb.may_kill = False
+        if refusing == "OpenBao":
+            story.engine.refuse = dict.fromkeys(("check", "kill"), OpenBaoError("permission denied", 403))
+        said = await end(story, "two")
+        assert user not in story.mariadb.users
+        assert end is delete or OPEN_CONNECTIONS in said
+        assert "connections to schema 'invoices' may stay open" in caplog.text
+
+    play(scenario)
+
+
+@in_memory(Databases)
+async def test_warning_of_open_connections_ends_with_a_rotation_that_closes_them(story):
+    await connected(story)
+    story.mariadb.may_kill = False
+    assert OPEN_CONNECTIONS in await rotate_now(story, "one")
+    story.mariadb.may_kill = True
+    assert OPEN_CONNECTIONS not in await rotate_now(story, "one")
+
+
+@in_memory(Databases)
+async def test_schema_is_not_created_while_a_connection_to_an_earlier_one_cannot_be_closed(story):
+    story.mariadb.users["v-order-earlier"] = (SCHEMA, "another tenant")
+    story.mariadb.connect("v-order-earlier")
+    story.mariadb.users.clear()
+    story.mariadb.may_kill = False
+    await story.is_placed("one")
+    await story.turns(4)
+    refusal = (await story.world.conditions(story.ref("one")))["DatabaseReady"]
+    assert ("refuses to close their connections" in refusal["message"], story.mariadb.schemas) == (True, {})
+    story.mariadb.may_kill = True
+    await story.rests()
+    assert (ready(await story.find("one")), story.mariadb.connections) == (True, [])
+
+
+@in_memory(Databases)
+async def test_deleting_an_order_that_waits_for_the_name_closes_no_connection(story):
+    await connected(story)
+    await story.comes_and_goes("two")
+    await story.rests()
+    assert (await story.find("two"), len(story.mariadb.connections)) == (None, 1)
+
+
+@in_memory(Databases)
+async def test_order_that_is_restored_with_its_status_neither_opens_nor_closes_its_successors_schema(story):
+    await connected(story)
+    status = await story.ordering.status(story.ref("one"))
+    await story.backup_is_made()
+    await story.delete("one")
+    await story.rests()
+    user = await connected(story, "two")
+    await story.backup_is_restored()
+    await story.admin.patch(story.kind, story.tenant, "one", {"status": status}, sub="status")
+    await story.turns(6)
+    assert (await story.ordering.reasons(story.ref("one")))["DatabaseReady"] == "DatabaseCollision"
+    await story.delete("one")
+    await story.rests()
+    assert [one.user for one in story.mariadb.connections] == list(story.mariadb.users) == [user]
+
+
+@in_memory(Databases)
+async def test_definer_is_dropped_after_mariadb_operator_has_dropped_a_schema_without_a_key(story):
+    user = await connected(story)
+    story.mariadb.schemas[SCHEMA].definers.add(user)
+    (claim,) = await story.world.leases()
+    unkeyed = {"metadata": {"labels": {manifests.SCHEMA_KEY: None}}}
+    await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], unkeyed)
+    await story.delete("one")
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@in_memory(Databases)
+async def test_connection_limit_reaches_the_role_of_an_existing_order_and_rotates_nothing(story):
+    user = await connected(story)
+    story.world.use(Runner(story.world.clusters, story.engine, database_connections=20))
+    await story.world.reconcile(story.ref("one"))
+    await story.turns(3)
+    (role,) = story.engine.roles.values()
+    assert role["creation_statements"][0].endswith(" WITH MAX_USER_CONNECTIONS 20;")
+    assert list(story.mariadb.users) == [user]

@@ -1,0 +1,232 @@
+"""The SQL users that OpenBao issues for a schema: the role that makes and ends them, and the checks on them.
+
+A view, trigger, routine or event runs as the user that has created it, and fails once that user is dropped. So a user
+that defines such an object is locked when its lease ends, and keeps its grant. A locked user counts as ended.
+
+A connection outlasts its user. That of a locked user keeps all its rights. That of a dropped user keeps those on its
+current schema, by the schema's name. So access has ended only when the connections are closed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from workflows.delivery.database_engine import Role, block, connection, fail_if_any, statement_role
+from workflows.reconcile.times import seconds
+
+_HOUR = 3600
+DEFAULT_TTL = 48 * _HOUR
+MAX_TTL = 72 * _HOUR
+
+_LONGEST_GRANTED = 64
+"""The width of the column in which MariaDB stores a grant's schema, with its escapes."""
+_GRANT = re.compile(r"GRANT ALL PRIVILEGES ON `((?:[A-Za-z0-9]|\\?_)+)`")
+
+_ISSUED = "v-%-order.%"
+"""Matches the user names that OpenBao's default template gives to the roles of orders."""
+_LOCKED = "SELECT User FROM mysql.global_priv WHERE JSON_CONTAINS(Priv, 'true', '$.account_locked')"
+
+# MariaDB's error numbers
+_NO_SUCH_CONNECTION = 1094
+_KILL_DENIED = 1095
+_PRIVILEGE_MISSING = 1227
+_TABLE_SKIPPED = 1684
+
+
+@dataclass(frozen=True)
+class Users:
+    """Identifies the SQL users of an order.
+
+    schema     its issued users count. Empty if it is unknown, or belongs to another order by now
+    delivered  a user that counts whatever its name is, because OpenBao may have another template. It may be empty
+    """
+
+    schema: str
+    delivered: bytes
+    keystone_namespace: str
+
+    @property
+    def are_known(self) -> bool:
+        return bool(self.schema or self.delivered)
+
+
+# -- the role that issues credentials ----------------------------------------------------------------------------------
+
+
+def role(schema: str, keystone_namespace: str, connection_limit: int = 0) -> Role:
+    """Returns the role that issues credentials, on the connection that the plane's database was onboarded with."""
+    create = "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}'"
+    if connection_limit:
+        create += f" WITH MAX_USER_CONNECTIONS {connection_limit}"
+    grant = f"GRANT ALL PRIVILEGES ON `{_escaped(schema)}`.* TO '{{{{name}}}}'@'%'"
+    return {
+        "db_name": connection(keystone_namespace),
+        "creation_statements": [f"{create};", f"{grant};"],
+        "revocation_statements": revocation(schema),
+        "default_ttl": DEFAULT_TTL,
+        "max_ttl": MAX_TTL,
+    }
+
+
+def revocation(schema: str) -> list[str]:
+    """Returns the statements for the end of a lease. The lock comes first, so that a failed search leaves no login."""
+    return ["ALTER USER IF EXISTS '{{name}}'@'%' ACCOUNT LOCK;", block(_drop_unless_definer(schema, "'{{name}}'"))]
+
+
+def can_be_granted(schema: str) -> bool:
+    return len(_escaped(schema)) <= _LONGEST_GRANTED
+
+
+def granted_schema(stored: Role) -> str:
+    """Returns the schema that a stored role grants. It is empty if the grant was changed by hand."""
+    grant = _GRANT.search(" ".join(stored.get("creation_statements") or ()))
+    return grant[1].replace("\\", "") if grant else ""
+
+
+def same_role(stored: Mapping[str, Any], wanted: Role) -> bool:
+    """True if the stored role matches. Statements are compared exactly, and TTLs in seconds."""
+    for field, value in wanted.items():
+        stored_value = stored.get(field)
+        if field.endswith("_ttl"):
+            stored_value = seconds(stored_value)
+        if stored_value != value:
+            return False
+    return True
+
+
+def _escaped(schema: str) -> str:
+    return schema.replace("_", "\\_")  # in a grant, `_` would match any character
+
+
+# -- checks ------------------------------------------------------------------------------------------------------------
+
+
+def checking(username: bytes, keystone_namespace: str) -> Role:
+    """Returns the role that fails with `TAKEN` if the user is locked or has no grant. It changes nothing."""
+    unusable = f"SELECT 1 FROM DUAL WHERE NOT EXISTS({_select_login(username)})"
+    return statement_role(keystone_namespace, fail_if_any(unusable))
+
+
+def without_logins(users: Users) -> Role:
+    """Returns the role that fails with `TAKEN` if one of the users can still log in. It changes nothing."""
+    queries = []
+    if users.schema:
+        queries.append(select_logins(users.schema))
+    if users.delivered:
+        queries.append(_select_login(users.delivered))
+    return statement_role(users.keystone_namespace, *map(fail_if_any, queries))
+
+
+def select_logins(schema: str) -> str:
+    """Returns the query for the schema's issued users that can log in. Messages quote it, so it has no backslash."""
+    return f"{_select_issued(schema)} AND User NOT IN ({_LOCKED})"
+
+
+def describe_lock(schema: str, delivered: bytes = b"") -> str:
+    """Returns the sentence that tells how to end the users for which OpenBao has no lease."""
+    users = []
+    if delivered:
+        users.append(f"the user {delivered.decode(errors='replace')} if it exists")
+    if schema:
+        users.append(f"each user that this query lists: {select_logins(schema)}")
+    return f"Ask the database's administrator to run ALTER USER … ACCOUNT LOCK for {', and for '.join(users)}"
+
+
+def _select_login(username: bytes) -> str:
+    return f"SELECT User FROM mysql.db WHERE User=X'{username.hex()}' AND User NOT IN ({_LOCKED})"
+
+
+def _select_issued(schema: str) -> str:
+    return f"SELECT User FROM mysql.db WHERE REPLACE(Db, CHAR(92), '')={_as_stored(schema)} AND User LIKE '{_ISSUED}'"
+
+
+def _as_stored(schema: str) -> str:
+    """Returns an expression for the schema's name in the server's tables. Some servers store it in lower case."""
+    if schema == schema.lower():
+        return f"'{schema}'"
+    return f"IF(@@lower_case_table_names=0, '{schema}', '{schema.lower()}')"
+
+
+# -- connections, and locked users -------------------------------------------------------------------------------------
+
+
+def closing(users: Users, *, drop_locked: bool = False) -> Role:
+    """Returns the role that closes the users' connections. It fails with `TAKEN` if the server refuses that.
+
+    drop_locked  it then drops the schema's locked users that define nothing
+    """
+    # Without the privilege PROCESS, the process list silently omits other users. This table raises an error instead.
+    work = ["SET @c5c3 = (SELECT COUNT(*) FROM information_schema.INNODB_TRX);", _kill(users.schema, users.delivered)]
+    if drop_locked and users.schema:
+        work.append(_drop_locked(users.schema))
+    return statement_role(users.keystone_namespace, _failing_if_refused(" ".join(work)))
+
+
+def free_name(schema: str) -> str:
+    """Returns the statement that removes the connections and locked users that a dropped schema has left.
+
+    It does nothing if a schema has the name. It fails with `TAKEN` if the server refuses to close a connection.
+    """
+    exists = f"EXISTS(SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}')"
+    return _failing_if_refused(f"IF NOT {exists} THEN {_kill(schema)} {_drop_locked(schema)} END IF;")
+
+
+def _failing_if_refused(work: str) -> str:
+    """Returns a statement that does as much of the work as it may, and only then fails if anything was refused."""
+    return block(f"""
+        DECLARE refused BOOL DEFAULT FALSE;
+        DECLARE CONTINUE HANDLER FOR {_NO_SUCH_CONNECTION} DO 0;
+        DECLARE CONTINUE HANDLER FOR {_KILL_DENIED}, {_PRIVILEGE_MISSING} SET refused = TRUE;
+        {work}
+        {fail_if_any("SELECT 1 FROM DUAL WHERE refused")};
+    """)
+
+
+def _kill(schema: str, delivered: bytes = b"") -> str:
+    # The process list ignores case, and two schemas may differ in nothing else.
+    cases = []
+    if schema:
+        cases.append(f"BINARY p.USER IN ({_select_issued(schema)})")
+        cases.append(f"(BINARY p.USER LIKE '{_ISSUED}' AND BINARY p.DB={_as_stored(schema)})")
+    if delivered:
+        cases.append(f"BINARY p.USER=X'{delivered.hex()}'")
+    return f"""
+        FOR s IN (SELECT p.ID FROM information_schema.PROCESSLIST p WHERE {" OR ".join(cases)}) DO
+            KILL CONNECTION s.ID;
+        END FOR;
+    """
+
+
+def _drop_locked(schema: str) -> str:
+    return f"""
+        FOR u IN ({_select_issued(schema)} AND User IN ({_LOCKED})) DO
+            BEGIN {_drop_unless_definer(schema, "u.User")} END;
+        END FOR;
+    """
+
+
+def _drop_unless_definer(schema: str, user: str) -> str:
+    """Returns the body of a block that drops a user, unless it defines an object. `user` is an SQL expression.
+
+    The search skips a table that is being created or altered. That table may have a trigger, so the user stays.
+    Events are read from `mysql`, because `information_schema` refuses that while the scheduler is disabled.
+    """
+    definer = f"BINARY CONCAT({user}, '@%')"
+    return f"""
+        DECLARE stays BOOL DEFAULT FALSE;
+        DECLARE CONTINUE HANDLER FOR {_TABLE_SKIPPED} SET stays = TRUE;
+        IF {user} LIKE '{_ISSUED}' THEN
+            SET stays =
+                EXISTS(SELECT 1 FROM mysql.proc WHERE db={_as_stored(schema)} AND definer={definer})
+                OR EXISTS(SELECT 1 FROM mysql.event WHERE db={_as_stored(schema)} AND definer={definer})
+                OR EXISTS(SELECT 1 FROM information_schema.VIEWS WHERE TABLE_SCHEMA='{schema}' AND DEFINER={definer})
+                OR EXISTS(SELECT 1 FROM information_schema.TRIGGERS
+                    WHERE EVENT_OBJECT_SCHEMA='{schema}' AND DEFINER={definer});
+        END IF;
+        IF NOT stays THEN
+            EXECUTE IMMEDIATE CONCAT('DROP USER IF EXISTS ', QUOTE({user}));
+        END IF;
+    """
