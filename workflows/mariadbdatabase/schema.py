@@ -59,7 +59,8 @@ def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool)
     checks = [_fail_if_foreign(schema, key)]
     if not with_data:
         checks.append(fail_if_any(_select_tables(schema)))
-    return statement_role(keystone_namespace, *checks, _drop(schema))
+    # An event may have started since the revocation, and its transaction would hold the schema.
+    return statement_role(keystone_namespace, *checks, users.stop_events(schema), _drop(schema))
 
 
 def owning(schema: str, key: str, keystone_namespace: str) -> Role:

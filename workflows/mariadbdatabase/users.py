@@ -32,6 +32,7 @@ _LOCKED = "SELECT User FROM mysql.global_priv WHERE JSON_CONTAINS(Priv, 'true', 
 # MariaDB's error numbers
 _NO_SUCH_CONNECTION = 1094
 _KILL_DENIED = 1095
+_NO_SUCH_GRANT = 1141
 _PRIVILEGE_MISSING = 1227
 _TABLE_SKIPPED = 1684
 
@@ -139,6 +140,10 @@ def _select_login(username: bytes) -> str:
     return f"SELECT User FROM mysql.db WHERE User=X'{username.hex()}' AND User NOT IN ({_LOCKED})"
 
 
+def _select_locked(schema: str) -> str:
+    return f"{_select_issued(schema)} AND User IN ({_LOCKED})"
+
+
 def _select_issued(schema: str) -> str:
     return f"SELECT User FROM mysql.db WHERE REPLACE(Db, CHAR(92), '')={_as_stored(schema)} AND User LIKE '{_ISSUED}'"
 
@@ -163,6 +168,20 @@ def closing(users: Users, *, drop_locked: bool = False) -> Role:
     if drop_locked and users.schema:
         work.append(_drop_locked(users.schema))
     return statement_role(users.keystone_namespace, _failing_if_refused(" ".join(work)))
+
+
+def stop_events(schema: str) -> str:
+    """Returns the statement that stops the events of a schema that is about to be dropped. It ignores a refusal.
+
+    The definers first lose their privilege, because the next event could start while the running ones are stopped.
+    """
+    return block(f"""
+        DECLARE CONTINUE HANDLER FOR {_NO_SUCH_GRANT}, {_NO_SUCH_CONNECTION}, {_KILL_DENIED} DO 0;
+        FOR u IN ({_select_locked(schema)}) DO
+            EXECUTE IMMEDIATE CONCAT('REVOKE EVENT ON `{_escaped(schema)}`.* FROM ', QUOTE(u.User));
+        END FOR;
+        {_kill(schema)}
+    """)
 
 
 def free_name(schema: str) -> str:
@@ -202,7 +221,7 @@ def _kill(schema: str, delivered: bytes = b"") -> str:
 
 def _drop_locked(schema: str) -> str:
     return f"""
-        FOR u IN ({_select_issued(schema)} AND User IN ({_LOCKED})) DO
+        FOR u IN ({_select_locked(schema)}) DO
             BEGIN {_drop_unless_definer(schema, "u.User")} END;
         END FOR;
     """

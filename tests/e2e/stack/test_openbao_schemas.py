@@ -269,6 +269,7 @@ async def test_definers_are_locked_and_others_dropped_whatever_the_case_of_the_n
     assert [user for user in names if bank.has_user(user, folding=folding)] == names[1:]
 
     assert await session.run(NAME, dropping(own.schema, "u1", namespace, with_data=True))
+    assert bank.sql(f"SELECT Event_priv FROM mysql.db WHERE User='{names[1]}'", folding=folding) == ["N"]
     assert await session.run(NAME, freeing(own.schema, namespace))
     assert not any(bank.has_user(user, folding=folding) for user in names)
 

@@ -129,7 +129,7 @@ class FakeMariaDB:
         if "DROP USER" in statement:
             for user in granted & self.locked.keys():
                 self._drop_unless_definer(by, user, name)
-        if found and not self.may_kill:
+        if found and not self.may_kill and "refused" in statement:
             raise SqlError(_SEVERAL_ROWS)
 
     def _grant(self, by: str, name: str, user: str) -> None:
