@@ -109,3 +109,12 @@ def writes_of(states: Sequence[ChildState]) -> tuple[Write, ...]:
 def applies(state: ChildState) -> bool:
     """True if the child is about to be created or updated."""
     return any(write.act is Act.APPLY for write in state.writes)
+
+
+def command_to_recreate(child: Child) -> str:
+    """Returns the command with which a person deletes a child that its order then creates again.
+
+    kubectl must not wait. It compares the uid only once, and can then wait for the deletion of the new child.
+    """
+    meta = child.metadata
+    return f"kubectl -n {meta.namespace} delete {child.kind.plural}.{child.kind.group} {meta.name} --wait=false"

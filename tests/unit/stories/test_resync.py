@@ -84,6 +84,7 @@ _CHANGES = [
     ("service", "Service", {"type": "image"}, "ChangedInKeystone", "openstack service set --type=dns"),
     ("service", "Endpoint", {"url": "https://other.example"}, "ChangedInKeystone", f"set --url={_URL}"),
     ("service", "Endpoint", None, "MissingInKeystone", "delete endpoints.openstack.k-orc.cloud"),
+    ("service", "Endpoint", None, "MissingInKeystone", " --wait=false`"),
 ]
 
 

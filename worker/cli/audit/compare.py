@@ -20,6 +20,7 @@ from workflows.access.projects import is_made
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.lockout import Lockout
+from workflows.children.state import command_to_recreate
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.reconcile.naming import keystone_name_key
@@ -137,8 +138,7 @@ def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> 
     if noun != "endpoint":
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
     elif owned.child.status.resource.get("serviceID") in state.rows["service"]:  # a missing service is one finding
-        # The order makes the child again.
-        yield owned.finding(Problem.MISSING, text, _on_child("delete", owned), confirmable=True)
+        yield owned.finding(Problem.MISSING, text, command_to_recreate(owned.child), confirmable=True)
 
 
 def _is_locked_out(noun: str, owned: Owned, plane: ControlPlane, lockout: Lockout) -> bool:

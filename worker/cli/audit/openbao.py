@@ -25,6 +25,7 @@ from worker.cli.plane.lists import for_each
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS
 from workflows.api.openbao import ENGINE
+from workflows.children.state import command_to_recreate
 from workflows.declaration.kind import Registry
 
 _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
@@ -192,5 +193,5 @@ def _backups(
         if key in stored or meta.namespace not in mounts:  # a store of another provider keeps it elsewhere
             continue
         if owned.order and owned.order.control_plane in plane_keys and inventory.is_serving(owned.order):
-            remedy = f"kubectl -n {meta.namespace} delete pushsecret {meta.name}"
+            remedy = command_to_recreate(owned.child)
             yield owned.finding(Problem.MISSING, f"the backup {key} is not in OpenBao", remedy)

@@ -7,6 +7,7 @@ from shlex import quote
 
 from workflows.api import kinds
 from workflows.api.child import Child
+from workflows.children.state import command_to_recreate
 from workflows.keystone import korc, projects
 from workflows.keystone.provision import adoption
 from workflows.keystone.resync import record
@@ -69,9 +70,9 @@ def _missing(order: OrderRef, child: Child, by_name: Mapping[str, Child]) -> str
             f" replace the credential: `c5c3-orders rotate --now {order.workflow_id}`."
         )
     if child.kind == kinds.KORC_ENDPOINT:
-        return f"{deleted} The order makes it again after the platform team has run `{_deletion(child)}`."
+        return f"{deleted} The order makes it again after the platform team has run `{command_to_recreate(child)}`."
     if child.kind in (kinds.KORC_ROLE, kinds.KORC_KEYSTONE_GROUP):
-        return f"{deleted} Once one of that name exists again, the platform team runs `{_deletion(child)}`."
+        return f"{deleted} Once one of that name exists again, the platform team runs `{command_to_recreate(child)}`."
     if child.kind == kinds.KORC_DOMAIN:
         return f"{_named(child)} was renamed or deleted in Keystone."
     if projects.IMPORTS in child.metadata.labels:
@@ -111,10 +112,6 @@ def _changed(child: Child, finding: RecordedFinding, region: str) -> str:
         options.append(f"--{option}={quote(expected.get(field, ''))}")
     command = f"openstack {_noun(child)} set {' '.join(options)} {child.status.id}"
     return f"{_named(child)} {' and '.join(changes)} in Keystone. To undo that, an administrator runs `{command}`."
-
-
-def _deletion(child: Child) -> str:
-    return f"kubectl -n {child.metadata.namespace} delete {child.kind.plural}.{child.kind.group} {child.metadata.name}"
 
 
 def _named(child: Child) -> str:
