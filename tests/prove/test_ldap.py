@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from deploy.local import kube
-from deploy.local.parts import keystone
+from deploy.local.parts import keystone, mariadb
 from deploy.local.provide import debian
 from tests.support.stack.stage import CP, PLANES, Stage, unique, until
 from tests.support.stack.tenants import Ordered, Tenant, Tenants
@@ -157,3 +157,22 @@ async def test_ldap_user_has_the_role_ordered_for_its_group_until_the_order_is_d
                 await exact.gone(180)
                 assert await real_stack.keystone.login("zoe", PASSWORD, domain)
                 assert await token() is None
+
+
+async def test_resync_finds_a_group_whose_id_is_its_name(real_stack: Stage, tenants: Tenants) -> None:
+    """LDAP gives such ids as Keystone's default driver. The stack's admin needs SQL there, so a row stands in."""
+    tenant, name = tenants(), unique("developers")
+    insert = "INSERT INTO keystone.`group` (id, name, domain_id, extra) VALUES (%s, %s, 'default', '{}')"
+    await asyncio.to_thread(mariadb.execute, real_stack.stack, (insert, (name, name)))
+    role = order(tenant, "people", {"name": name})
+    try:
+        async with allowing_groups(real_stack, [{"name": name}]):
+            await tenant.ready(tenant.project, role)
+            assert (await role.status())["groupID"] == name
+            answer = await role.resync()
+            assert answer["ready"], answer
+            await role.delete()
+            await role.gone()
+            assert await real_stack.keystone.assignments(project=(await tenant.project.status())["projectID"]) == []
+    finally:
+        await real_stack.keystone.delete("groups", name)

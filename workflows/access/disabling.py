@@ -147,7 +147,7 @@ def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: S
 
 def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
     """Imports the resource to record whether it was enabled, and then disables it."""
-    if len(child.status.id) > lookup.LONGEST_ID:  # K-ORC cannot import it, so its last report has to do
+    if not lookup.is_importable(child.status.id):  # K-ORC's last report has to do
         disabling = _disable(child, _state_to_record(child, reported=child), request, children, None)
         return pending(what, "It is about to be disabled.", [disabling])
 

@@ -15,6 +15,7 @@ The probe before a creation (`provision.probing`) needs no proof, because the ch
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -37,8 +38,7 @@ TRUST = timedelta(seconds=30)
 _RETRY = timedelta(seconds=10)
 """The age at which an import is repeated if K-ORC has given it up."""
 
-LONGEST_ID = 36
-"""The longest id that K-ORC can import. LDAP users have longer ids."""
+_UUID = re.compile("[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}", re.IGNORECASE)
 
 PROBE = "-probe"
 # These suffixes are stored in clusters. Every release has to find the objects of the release before and after it.
@@ -101,6 +101,14 @@ class Found:
 def helper(kind: Kind, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
     """Returns the manifest, without a spec, of a temporary child such as a probe or a proof."""
     return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
+
+
+def is_importable(id_: str) -> bool:
+    """True if K-ORC can import a resource by this id, which has to be a UUID.
+
+    The first domain has the id `default`. Users and groups from LDAP have their name or a longer hash.
+    """
+    return _UUID.fullmatch(id_) is not None
 
 
 def importing(body: Body, login: Body, what: Body) -> dict[str, Any]:

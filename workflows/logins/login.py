@@ -224,7 +224,7 @@ def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
 def _imported(login: Login, kind: Kind, id_: str, seen: Seen) -> ChildState:
     """Imports the user or the project by its id. Once the state is ready, its child shows whether that is enabled."""
     children = login.children
-    if len(id_) > lookup.LONGEST_ID:  # K-ORC cannot import it, so it counts as enabled
+    if not lookup.is_importable(id_):  # it counts as enabled
         return ChildState(phase=Phase.READY)
     body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{lookup.PROBE}")
     probe = lookup.importing(body, children.plane.cred_ref, {"id": id_})

@@ -170,3 +170,20 @@ async def test_resync_reports_a_rename_until_it_is_undone(story, kind, name, new
     assert (f"openstack {kind.lower()} set --name=" in message) == (expected != "AllReady")
     story.keystone.rows[id_].fields["name"] = name
     assert (await resync())[0] == "AllReady"
+
+
+@pytest.mark.parametrize("id_", ["developers", "x" * 32, "a" * 64])
+@story_test
+async def test_resync_searches_by_name_for_a_group_whose_id_is_no_uuid(story, id_):
+    rows = story.keystone.rows
+    rows[id_] = rows.pop(story.keystone.add("Group", "developers"))
+    await story.allow(GROUP, {"name": "developers"})
+    await second(story, {"name": "developers"})
+    await story.world.reconcile(story.ref("two"), resync=True)
+    imports = []
+    for _ in range(6):
+        await story.turns(1, 1)
+        groups = (await story.admin.list(KORC_KEYSTONE_GROUP, story.plane))["items"]
+        imports += [each["spec"]["import"] for each in groups if "resync" in each["metadata"]["name"]]
+    assert {key for each in imports for key in each} == {"filter"}
+    assert (await reported(story, story.ref("two")))[0] == "AllReady"

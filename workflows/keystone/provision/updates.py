@@ -138,7 +138,7 @@ def without_probe(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
 
 
 def _with_probe_by_id(probed: Probed, child: Child) -> Probed:
-    if len(child.status.id) > lookup.LONGEST_ID:
+    if not lookup.is_importable(child.status.id):
         return probed  # K-ORC cannot import such an id, so the probe searches by name
     spec = {**probed.probe["spec"], "import": {"id": child.status.id}}
     return replace(probed, probe={**probed.probe, "spec": spec})

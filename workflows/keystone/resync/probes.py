@@ -13,7 +13,7 @@ from datetime import timedelta
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_DOMAIN, KORC_ROLE_ASSIGNMENT
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
 from workflows.children.manifests import Manifests
 from workflows.keystone import korc, lookup
 from workflows.keystone.provision import adoption
@@ -210,11 +210,9 @@ def _identity(child: Child) -> Body:
     if child.kind == KORC_APPLICATION_CREDENTIAL:
         # K-ORC would search all users for an id.
         return {"filter": {"userRef": declared["userRef"], "name": adoption.name_of(child)}}
-    if child.kind == KORC_DOMAIN and len(child.status.id) < len(korc.NO_ID):
-        return dict(child.spec["import"])  # K-ORC imports only a UUID, and the first domain has the id `default`
-    if len(child.status.id) <= lookup.LONGEST_ID:
+    if lookup.is_importable(child.status.id):
         return {"id": child.status.id}
-    # K-ORC cannot import a longer id, so the resource is searched for by name.
+    # A resource with any other id is searched for by name.
     if "import" in child.spec:
         return dict(child.spec["import"])
     return {"filter": {name: declared[name] for name in adoption.BY_NAME[child.kind] if name in declared}}

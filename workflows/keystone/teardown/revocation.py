@@ -21,7 +21,6 @@ time that `workflows.logins.login` offers it.
 from __future__ import annotations
 
 import json
-import re
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -55,6 +54,7 @@ from workflows.keystone.lookup import (
     importing,
     is_fresh,
     is_given_up,
+    is_importable,
     look_up,
     proof_for,
     prove,
@@ -77,7 +77,6 @@ _ON_PROJECT = "c5c3.io/revokes-on-project"
 _OF_GROUP = "c5c3.io/revokes-of-group"
 """Annotation of that probe: the id of the group, if the role is a group's."""
 
-_IMPORTABLE_ID = re.compile("[0-9a-f]{32}")
 _SUBSTITUTES = {"roleRef": (KORC_ROLE, "-role-probe"), "groupRef": (KORC_KEYSTONE_GROUP, "-group-probe")}
 """Kind and suffix of the import that stands in for a deleted import of the order, by the field that refers to it."""
 _PROJECT = "-project-probe"
@@ -413,7 +412,7 @@ def substitutes(revocation: Revocation, login: Body, seen: Seen) -> dict[str, di
     for field, (kind, suffix) in _SUBSTITUTES.items():
         name = revocation.filter.get(field)
         id_ = ids[field]
-        if name is None or id_ == korc.NO_ID or not _IMPORTABLE_ID.fullmatch(id_):
+        if name is None or id_ == korc.NO_ID or not is_importable(id_):
             continue
         own = reference(kind, meta.namespace, name)
         is_gone = seen.has_read(own) and seen.of(own) is None
