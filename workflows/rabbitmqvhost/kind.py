@@ -1,10 +1,12 @@
 """RabbitMQVhost: a vhost and its user. Its functions are in `activities/kinds/rabbitmqvhost/`."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, RabbitMQVhostSpec, users_in
+from workflows.api.requests import LiveCredential
 from workflows.children.controller import Keeps
 from workflows.children.manifests import generation
 from workflows.declaration.kind import Identity, OrderKind, own_claim
@@ -33,6 +35,11 @@ def _upcoming(spec: Spec, status: Mapping[str, Any]) -> NextRotation:
     live = status.get("passwordGeneration") or 0
     requested = 0 < live < spec.get("passwordGeneration", 1)
     return NextRotation((status.get("nextRotation"),), requested, unfinished=bool(status.get(CONNECTED_USERS)))
+
+
+def _live_credential(_spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
+    # No access remains, because the broker closes a deleted user's connections.
+    return replace(users_in(status).live(), caveat="")
 
 
 def _keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
@@ -82,6 +89,6 @@ KIND = OrderKind(
         (REMOVE_USERS, Delete((BACKUPS,)), Delete((SECRETS, DELIVERED_SECRET)), REMOVE_VHOST, RELEASE_CLAIMS),
     ),
     rotation=ROTATION,
-    credential=lambda _spec, status: users_in(status).live(),
+    credential=_live_credential,
     cutoffs=(CUT_OFF_USERS,),
 )

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from tests.support.stack.stage import until
-from tests.support.stack.vhosts import connect, needs_broker, opens
+from tests.support.stack.vhosts import closed, connect, is_open, needs_broker, opens
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 
@@ -53,10 +53,11 @@ async def test_connected_old_broker_user_is_kept_until_the_spec_raises_the_gener
         await until(order.users, [1, 3].__eq__)
         assert not await opens(second)
         assert (await order.reads("VhostReady", "VhostProvisioned"))["lastTransitionTime"] <= since
-        assert connection.channel()
+        assert await is_open(connection)
 
         await order.edit(passwordGeneration=3)
         await until(order.users, [3].__eq__)
+        await closed(connection)
     assert not await opens(first)
     await order.ready_with(connectedUsers=None)
     await until(order.children, lambda found: not [name for name in found if name.endswith(("-v1", "-v2"))])

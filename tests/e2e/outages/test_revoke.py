@@ -10,8 +10,9 @@ import pytest
 from deploy.local import kube
 from deploy.local.parts import planes
 from tests.support.stack.lockouts import whole_tenant
+from tests.support.stack.shell import Shell
 from tests.support.stack.stage import LEASES, condition, until
-from tests.support.stack.vhosts import needs_broker
+from tests.support.stack.vhosts import closed, connect, is_open, needs_broker
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 
@@ -65,6 +66,25 @@ async def test_revoke_ends_all_access_across_a_restart_and_undo_delivers_new_cre
         for lease in await tenant.leases():
             await _backdate(real_stack, lease["metadata"])
         await until(tenant.leases, lambda leases: not leases)
+
+
+async def test_revoke_closes_the_connections_of_both_broker_users_and_of_no_other_cluster(bus, tmp_path):
+    shell = Shell(bus.stage, tmp_path)
+    order, namesake = await asyncio.gather(bus.ready("jobs"), bus.ready("jobs", "target"))
+    first = await order.url()
+    await shell.run(f"c5c3-orders rotate {order.workflow_id}")
+    async with (
+        connect(first) as previous,
+        connect(await order.url()) as current,
+        connect(await namesake.url()) as other,
+    ):
+        assert [await is_open(each) for each in (previous, current)] == [True, True]
+        try:
+            await shell.run("c5c3-orders revoke team-a --yes")
+            await closed(previous, current)
+            assert await is_open(other)
+        finally:
+            await shell.run("kubectl delete leases -A -l c5c3.io/lockout")
 
 
 async def _backdate(stage, meta):

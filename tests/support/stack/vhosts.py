@@ -38,6 +38,20 @@ async def connect(url: str) -> AsyncIterator[amqp.Connection]:
         opened.collect()
 
 
+async def is_open(opened: amqp.Connection) -> bool:
+    """True if the connection can still declare a queue. A refusal on a connection that stays open is raised."""
+    try:
+        await asyncio.to_thread(_jobs, opened)
+    except (OSError, amqp.ConnectionError):
+        return False
+    return True
+
+
+async def closed(*connections: amqp.Connection) -> None:
+    """Asserts that the broker has closed these connections."""
+    assert [await is_open(each) for each in connections] == [False] * len(connections)
+
+
 async def opens(url: str, vhost: str = "") -> bool:
     """Whether the login opens its own vhost, or this one."""
     try:
