@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from workflows.api.child import Child
-from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET
+from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
 from workflows.children.removal import Removing, decide_removal
 from workflows.children.state import ChildState
 from workflows.rabbitmqvhost.bus import Answers
@@ -31,7 +31,16 @@ from workflows.rabbitmqvhost.topology import (
     state_of,
 )
 from workflows.reconcile.decision import Act, Write, patch, write
+from workflows.reconcile.naming import order_named
 from workflows.reconcile.observed import Seen, mention, reference_to
+
+
+def belongs_to_another_order(topology: Topology, seen: Seen) -> bool:
+    """True if another order with the same name and hash has the Vhost. Its users would be taken for strays."""
+    live = seen.of(topology.vhost())
+    if live is None or topology.children.marks.own(live.metadata):
+        return False
+    return order_named(RABBITMQ_VHOST.kind, live.metadata.labels) is not None
 
 
 def decide_users(topology: Topology, kept: Collection[int], answers: Answers, seen: Seen) -> Removing:

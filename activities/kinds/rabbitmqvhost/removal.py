@@ -88,6 +88,10 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
                 _log_unchecked(ctx, topology, "The topology operator is not installed.")
             return Removing()
         has_trace = bool(projection.seen.children or ctx.inputs.order.status.get("vhost"))
+        if not projection.seen.children:
+            await projection.get_missing(topology.vhost())
+            if removal.belongs_to_another_order(topology, projection.seen):
+                return Removing()
 
         def unanswered(cause: str, *, can_pass: bool = True) -> Removing:
             if has_trace or (can_pass and not _has_waited(ctx)):

@@ -6,9 +6,10 @@ import asyncio
 
 import pytest
 
+from deploy.local import kube
 from deploy.local.parts import rabbitmq
 from tests.support.stack.stage import PLANES, until
-from tests.support.stack.vhosts import needs_broker, opens
+from tests.support.stack.vhosts import bus_of, closed, connect, is_open, needs_broker, opens
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
@@ -133,3 +134,30 @@ async def test_order_moves_to_the_planes_new_rabbitmq_cluster_once_the_former_is
     await order.says("VhostReady", f"RabbitmqCluster {namespace}/second")
     await order.ready_with(passwordGeneration=2)
     assert await opens(await order.url())
+
+
+async def test_retained_vhost_goes_to_its_next_order_on_another_plane_without_the_former_clients(bus):
+    first = await bus.ready(deletionPolicy="Retain")
+    await first.send("kept")
+    url = await first.url()
+    async with bus_of(bus.stage) as other, connect(url) as former:
+        await first.remove()
+        second = await other.ready(first.name)
+        await closed(former)
+        assert (await second.receive(), await opens(url)) == ("kept", False)
+
+
+@pytest.mark.parametrize("policy", ["Retain", "Delete"])
+async def test_deleting_a_refused_order_with_the_same_hash_leaves_the_other_vhost_alone(bus, policy):
+    owner, refused = bus.order("jobs"), bus.order("jobs", deletionPolicy=policy)
+    owner.namespace, refused.namespace = names = ("shop-58402", "shop-158204")
+    assert owner.vhost == refused.vhost
+    namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in names]
+    await kube.apply(bus.stage.stack, "management", namespaces)
+    await bus.ground.assign(*({"namespace": name} for name in names))
+    await (await owner.place()).is_ready()
+    async with connect(await owner.url()) as client:
+        await (await refused.place()).says("VhostReady", "refusing to adopt")
+        await refused.delete()
+        await refused.gone()
+        assert await is_open(client)

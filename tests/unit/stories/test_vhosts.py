@@ -19,6 +19,8 @@ from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
 from tests.unit.stories.test_leaks import rotate_now
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
 
 story_test = in_memory(Vhosts)
 
@@ -410,3 +412,26 @@ async def test_end_of_a_user_is_not_confirmed_while_a_node_may_keep_its_connecti
     assert user not in story.broker.users
     await story.report(True)
     assert await obstacle() == ""
+
+
+@pytest.mark.parametrize("policy", ["Retain", "Delete"])
+@story_test
+async def test_deleting_a_refused_order_with_the_same_hash_leaves_the_other_orders_user(story, policy):
+    namespaces = ("shop-58402", "shop-158204")
+    owner, refused = (OrderRef(kind="RabbitMQVhost", cluster="", namespace=each, name="jobs") for each in namespaces)
+    story.all_refs = lambda: [owner, refused]
+    await story.edit_plane(namespaceAssignments=[{"namespace": each} for each in namespaces])
+    for ref in (owner, refused):
+        await story.order(ref, deletionPolicy=policy)
+        await story.turns(7, 1)
+    assert "refusing to adopt" in (await reported(story, refused))[1]
+    (user,) = story.broker.users
+    story.broker.connected.add(user)
+    await story.delete_order(refused)
+    await story.turns(7, 1)
+    assert (await story.world.find(refused), story.broker.connected) == (None, {user})
+
+
+@pytest.mark.parametrize("kind", ["RabbitMQVhost", "MariaDBDatabase"])
+def test_rotate_now_mentions_no_keystone_for_a_kind_without_tokens(kind):
+    assert "Keystone" not in REGISTRY[kind].credential({}, {}).caveat
