@@ -72,7 +72,9 @@ def decide_credentials(
         state = _reported_state(generations, wanted, login_state)
     else:
         state = _decide_successor(generations, wanted, login_state)
-        if state.ready:  # the successor works, so it becomes live, and the old one's grace period begins
+        if state.ready and generations.successor_is_trial:
+            state = restricting.pass_trial(generations)
+        elif state.ready:  # the successor works, so it becomes live, and the old one's grace period begins
             generations = generations.switched(wanted, seen.now)
 
     removing = _decide_removal(generations, wanted)

@@ -3,6 +3,10 @@
 A credential that has come out of a backup may have been revoked since, so it is replaced at once. If K-ORC has made it
 again from its old secret, it gets no grace period. Generations that followed the backup may still be in Keystone, where
 clients may use them. Their numbers are skipped, and the order names them.
+
+A credential that names roles is replaced when its user loses any role, because only Keystone can decide whether the
+others imply them. That must not end a running grace period. The successor is then only a **trial**: its refusal is
+reported, and otherwise it is deleted without a delivery. The rotation follows the grace period.
 """
 
 from __future__ import annotations
@@ -32,6 +36,9 @@ SCOPE = "c5c3.io/credential-scope"
 
 ROLES = "c5c3.io/credential-roles"
 """Annotation of a credential: `Series.roles` at its creation, or when an upgraded order first saw it."""
+
+SUFFICIENT_ROLES = "c5c3.io/sufficient-roles"
+"""Annotation of the live credential: `Series.roles` at the last trial that Keystone has accepted."""
 
 LEFTOVERS = "c5c3.io/leftovers"
 """Annotation of a generation's Secret, which warns that Keystone may have credentials that no child manages.
@@ -163,15 +170,43 @@ class Generations(Overlap):
 
     @property
     def defect(self) -> str:
+        if self._certain_defect:
+            return self._certain_defect
+        if self._has_lost_role and not self._has_passed_trial:
+            return "stays delivered, but may have lost a role, because one was taken from the user"
+        return ""
+
+    @property
+    def successor_is_trial(self) -> bool:
+        """True if a successor may only test the named roles, because a switch would end the running grace period."""
+        if not (self.terms.names_roles and self.live and self.in_grace):
+            return False
+        if self.delivered == self.previous:  # `switched` keeps that grace period
+            return False
+        return not self._certain_defect and self.highest_restored <= self.live
+
+    @property
+    def _has_lost_role(self) -> bool:
+        return self.terms.names_roles and bool(self.live_roles - self.terms.roles)
+
+    @property
+    def _has_passed_trial(self) -> bool:
+        return self._still_has_roles(self.live, SUFFICIENT_ROLES)
+
+    def _still_has_roles(self, number: int, annotation: str) -> bool:
+        """True if the generation has this annotation, and the user has all roles in it."""
+        recorded = self.credentials[number].metadata.annotations.get(annotation)
+        return recorded is not None and self.terms.roles.issuperset(recorded.split(","))
+
+    @property
+    def _certain_defect(self) -> str:
         if ended := self.ended(self.live):
             return ended
         if self._is_from_backup(self.live):
             return "has come out of a backup, and may have been revoked since"
         if self._has_other_restriction(self.live):
             return "stays delivered, but does not have the roles and access rules that the order names now"
-        if self.terms.names_roles and self.live_roles - self.terms.roles:
-            return "stays delivered, but may have lost a role, because one was taken from the user"
-        if self.terms.roles and self.terms.roles.isdisjoint(self.live_roles):
+        if not self.terms.names_roles and self.terms.roles and self.terms.roles.isdisjoint(self.live_roles):
             return "has none of the roles that are bound now"
         scope = self.credentials[self.live].metadata.annotations.get(SCOPE)
         if scope is not None and scope != self.terms.scope_digest:  # CobaltCore's credentials record no scope
@@ -198,14 +233,16 @@ class Generations(Overlap):
 
     @property
     def due(self) -> bool:
-        """True if a rotation is due, by the rules of `Overlap.due` or because the live credential lacks a new role."""
+        """True if a rotation is due, by the rules of `Overlap.due` or because the user's roles have changed."""
         has_new_role = not self.terms.names_roles and bool(self.terms.roles - self.live_roles)
         if has_new_role and not self.terms.role_is_pending:
             return True
-        return super().due
+        return self._has_lost_role or super().due
 
     @property
     def wanted(self) -> int:
+        if self.successor_is_trial and not self.defect:  # no trial is needed, or it is over
+            return self.live
         if self.live:
             return super().wanted
         # Without a status, the Secrets that record leftovers show which numbers were skipped already.
@@ -237,6 +274,9 @@ class Generations(Overlap):
             return False
         if korc.vanished(self.credentials[number]) or self._has_other_restriction(number) or self._lacks_import(number):
             return True
+        is_accepted_trial = number > self.live and self.successor_is_trial and bool(self.id_of(number))
+        if is_accepted_trial and not self._still_has_roles(number, ROLES):
+            return True  # the user has lost another role since
         return super().is_unusable(number)
 
     def deserves_grace(self, number: int) -> bool:

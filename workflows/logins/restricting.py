@@ -15,9 +15,9 @@ from workflows.keystone import korc
 from workflows.keystone.child import decide_child
 from workflows.keystone.declared import ROLES as ROLE_IMPORTS
 from workflows.keystone.declared import SERVICES
-from workflows.logins.generations import ROLES, Generations
+from workflows.logins.generations import ROLES, SUFFICIENT_ROLES, Generations
 from workflows.logins.restriction import IMPORT, ORDER_GENERATION, RESTRICTION, lacks_role, references
-from workflows.reconcile.decision import Act, Write, patch, write
+from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, reference_to
 
 CHILDREN = (ROLE_IMPORTS, SERVICES)
@@ -86,6 +86,12 @@ def refusal(generations: Generations, number: int) -> ChildState | None:
         f" ({', '.join(restriction.roles)}). Order that role with a KeystoneRoleAssignment, or correct spec.roles."
     )
     return _with_live(generations, ChildState(phase=Phase.FAILED, message=message))
+
+
+def pass_trial(generations: Generations) -> ChildState:
+    """Records on the live credential that the user's remaining roles suffice. The next decision deletes the trial."""
+    live = reference_to(generations.credentials[generations.live])
+    return ChildState(phase=Phase.WAITING, writes=(annotate(live, SUFFICIENT_ROLES, generations.terms.role_list),))
 
 
 def _with_live(generations: Generations, state: ChildState) -> ChildState:
