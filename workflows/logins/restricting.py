@@ -15,6 +15,7 @@ from workflows.keystone import korc
 from workflows.keystone.child import decide_child
 from workflows.keystone.declared import ROLES as ROLE_IMPORTS
 from workflows.keystone.declared import SERVICES
+from workflows.keystone.provision.probing import repeat_if_stale
 from workflows.logins.generations import ROLES, SUFFICIENT_ROLES, Generations
 from workflows.logins.restriction import IMPORT, ORDER_GENERATION, RESTRICTION, lacks_role, references
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
@@ -53,7 +54,8 @@ def await_imports(generations: Generations, number: int) -> ChildState | None:
 
 
 def _decide_import(generations: Generations, body: Body) -> ChildState:
-    state = decide_child(body, generations.terms.children.marks, generations.seen)
+    seen = generations.seen
+    state = decide_child(body, generations.terms.children.marks, seen)
     child = state.child
     if child is None or child.deleting or state.ready or state.phase is Phase.REFUSED:
         return state
@@ -71,6 +73,13 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
             message += " A type is a word such as compute or identity, and not a service's name such as nova."
     elif korc.AMBIGUOUS in korc.latest_message(child):
         message = f"Keystone has more than one {sought}. Remove it from {field}, or ask the platform team to keep one."
+    elif child.status.id and not child.status.conditions and korc.age(child, seen.now) > korc.RESPONSE_TIME:
+        message = (
+            f"K-ORC has found the {sought} ({child.status.id}) for {field}, but cannot report it. The usual cause is a"
+            " description that is too long for K-ORC. Ask the platform team to shorten it to 255 characters."
+        )
+        # K-ORC's own pauses grow to a quarter of an hour.
+        return ChildState(phase=Phase.FAILED, message=message, writes=repeat_if_stale(body, child, seen))
     else:
         return state
     return ChildState(phase=Phase.FAILED, message=message, writes=state.writes)
