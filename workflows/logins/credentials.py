@@ -105,7 +105,7 @@ def _condition(
         # The blocker makes the condition False only now that it prevents a rotation. Before that, the live credential
         # is all that the order needs, and the blocker is a remark in the True condition.
         return Decision(verdict=series.creation_blocker)
-    if blocker := condition.blocker(generations, state, removing):
+    if blocker := condition.blocker(generations, state, removing) or restricting.check_paths(generations):
         return blocked(reporting.type, series.children.plane, blocker, reporting.reasons)
     unfinished = state.message or condition.pending(generations, removing)
     return condition.working(generations, reporting, condition.summary(generations, login_state), unfinished)

@@ -97,6 +97,32 @@ def refusal(generations: Generations, number: int) -> ChildState | None:
     return _with_live(generations, ChildState(phase=Phase.FAILED, message=message))
 
 
+def check_paths(generations: Generations) -> ChildState | None:
+    """Returns the failed state if Keystone has given the live credential a path in another case than the ordered one.
+
+    Keystone reuses a user's earlier rule regardless of case, but the services compare paths exactly.
+    """
+    restriction = generations.terms.restriction
+    if restriction is None:
+        return None
+    ordered = {(rule.service.lower(), rule.method, rule.path.lower()): rule.path for rule in restriction.rules}
+    differences = []
+    rule_ids = []
+    for rule in generations.credentials[generations.live].status.resource.get("accessRules", ()):
+        path = ordered.get((rule["service"].lower(), rule["method"], rule["path"].lower()))
+        if path is not None and path != rule["path"]:
+            differences.append(f"{rule['path']!r} instead of {path!r}")
+            rule_ids.append(rule["id"])
+    if not differences:
+        return None
+    message = (
+        f"Generation {generations.live} does not match spec.accessRules: it allows {', '.join(differences)}, because"
+        " Keystone reuses a user's earlier rules regardless of case. Delete this order and any other with such a rule,"
+        f" run `openstack access rule delete {' '.join(rule_ids)}` with the user's password, and order again."
+    )
+    return ChildState(phase=Phase.FAILED, message=message)
+
+
 def pass_trial(generations: Generations) -> ChildState:
     """Records on the live credential that the user's remaining roles suffice. The next decision deletes the trial."""
     live = reference_to(generations.credentials[generations.live])

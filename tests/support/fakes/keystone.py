@@ -106,6 +106,7 @@ class FakeKeystone:
     passwords_refused: bool = False
     _failures: Counter[str] = field(default_factory=Counter)
     _new_passwords: set[str] = field(default_factory=set)
+    _access_rules: dict[tuple[str, str], dict[str, str]] = field(default_factory=dict)
     _made: int = 0
 
     def __post_init__(self) -> None:
@@ -158,6 +159,10 @@ class FakeKeystone:
         id_ = f"{self._made:032x}"
         self.rows[id_] = Resource(kind, maker, stored, secret)
         return id_
+
+    def access_rule(self, user: str, rule: dict[str, str]) -> dict[str, str]:
+        """A user's rules outlast their credentials, and are used again regardless of case."""
+        return self._access_rules.setdefault((user, str(rule).lower()), rule)
 
     def update(self, id_: str, fields: Mapping[str, Any], by: str, secret: str = "") -> None:
         row = self.rows[id_]

@@ -284,6 +284,8 @@ class FakeKorc:
         if row.kind == _CREDENTIAL:
             fields.pop("userID", None)
             fields.setdefault("unrestricted", False)
+            if rules := fields.get("accessRules"):
+                fields["accessRules"] = [{**rule, "id": f"{number:032x}"} for number, rule in enumerate(rules)]
         if row.kind in ("Role", "Group"):
             fields.pop("enabled", None)
         region = fields.pop("regionID", None)
@@ -378,7 +380,7 @@ class FakeKorc:
                     raise Refused(400, "Cannot create an application credential with unassigned role")
                 fields |= {"projectID": token.project, "roles": [{"id": _id(role)} for role in named] or roles}
                 if rules:
-                    fields["accessRules"] = rules
+                    fields["accessRules"] = [self.keystone.access_rule(token.user, rule) for rule in rules]
             return self.keystone.create(kind, fields, _maker(live), secret)
 
     async def _access_rule(self, rule: Mapping[str, str]) -> Object:

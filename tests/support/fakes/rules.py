@@ -73,6 +73,7 @@ RULES = {
         "only a wrong password counts towards a lockout",
     ),
     "Keystone keystone/models/revoke_model.py": ("a password change revokes the tokens of that whole second",),
+    "Keystone keystone/application_credential/backends/sql.py": ("a user's access rule is reused regardless of case",),
     "Keystone keystone/api/users.py": ("a restricted application credential can neither make nor delete another",),
     "K-ORC internal/controllers/endpoint/actuator.go": (
         "an endpoint is listed by service, interface and URL, and by region only if the object has one",
