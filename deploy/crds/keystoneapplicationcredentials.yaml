@@ -154,7 +154,8 @@ spec:
                       path:
                         description: >-
                           The whole path of the URL, without a query. In it, * or {name} stands for one segment, and ** for
-                          any number of them.
+                          any number of them. Case matters. The services read the rest as a regular expression, so put a
+                          backslash before a literal ?, +, |, ^, $, bracket or parenthesis. A dot matches any character.
                         type: string
                         # Keystone's API admits 225 characters, but its database only 128.
                         maxLength: 128
