@@ -95,9 +95,10 @@ async def test_refused_edit_leaves_the_credential_delivered_until_it_is_correcte
     assert await imports(story) == (["role-v2"] if corrected else [])
 
 
+@pytest.mark.parametrize(("grace_period", "generation"), [("0s", 3), ("24h", 2)])
 @story_test
-async def test_named_role_is_awaited_and_its_removal_is_reported(story):
-    await edit(story, roles=["reader"])
+async def test_named_role_is_awaited_and_its_removal_is_reported(story, grace_period, generation):
+    await edit(story, roles=["reader"], rotation={"gracePeriod": grace_period})
     reader = await order_reader(story)
     assert await served(story) == (2, {"reader"}, None)
 
@@ -106,7 +107,67 @@ async def test_named_role_is_awaited_and_its_removal_is_reported(story):
     assert await story.world.find(reader) is None
     assert "may have lost a role" in (await reported(story, order(story)))[1]
     await order_reader(story)
-    assert await served(story) == (3, {"reader"}, None)
+    assert await served(story) == (generation, {"reader"}, None)
+
+
+@story_test
+async def test_removed_roles_replace_the_credential_once_and_only_after_the_grace_period(story):
+    loaded = await story.auth(order(story))
+    await edit(story, roles=["member"])
+    for _ in range(2):
+        await story.delete_order(await order_reader(story))
+        await story.turns(30)
+        assert await served(story) == (2, {"member"}, None)
+        assert story.keystone.token_for(loaded)
+        assert len(story.keystone.names("ApplicationCredential")) == 2
+    await story.turns(1, 24 * 3600)
+    await story.turns(30)
+    assert await served(story) == (3, {"member"}, None)
+
+
+@pytest.mark.parametrize("turns", [6, 8, 10, 12, 30])
+@story_test
+async def test_named_role_that_is_withdrawn_during_or_after_a_trial_is_reported(story, turns):
+    await edit(story, roles=["member"])
+    await story.delete_order(await order_reader(story))
+    await story.turns(turns)
+    await story.part_is_deleted("role")
+    await order_reader(story)
+    await story.turns(20)
+    assert "lacks a role in spec.roles (member)" in (await reported(story, order(story)))[1]
+
+
+@story_test
+async def test_path_that_keystone_keeps_in_another_case_is_reported_and_stops_no_rotation(story):
+    add_service(story)
+    await edit(story, accessRules=[{**RULE, "path": "/v2/Zones"}], rotation={"gracePeriod": "0s"})
+    await edit(story, accessRules=[RULE])
+    before = await story.auth(order(story))
+    await story.turns(1, 720 * 3600)
+    await story.turns(20)
+    assert await story.auth(order(story)) != before
+    reason, message = await reported(story, order(story))
+    assert reason == "CredentialFailed"
+    assert "'/v2/Zones' instead of '/v2/zones'" in message
+
+    await edit(story, accessRules=[{**RULE, "path": "/v2/Zones"}])
+    assert await served(story)
+
+
+@story_test
+async def test_service_with_a_long_description_is_reported_until_that_is_shortened(story):
+    service = story.keystone.rows[add_service(story)].fields
+    service["description"] = "x" * 256
+    await edit(story, accessRules=[RULE])
+    await story.turns(10, 3600)
+    messages = []
+    for _ in range(5):  # the import is repeated
+        await story.turns(1)
+        messages.append((await reported(story, order(story)))[1])
+    assert any("255 characters" in message for message in messages)
+    service["description"] = "short"
+    await story.turns(20)
+    assert await served(story) == (2, {"member"}, [RULE])
 
 
 @story_test
