@@ -29,6 +29,7 @@ from workflows.declaration.inspection import Inspector
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.declaration.sequence import run_steps
 from workflows.declaration.steps import Cutoff, Rotation, Stage, Step
+from workflows.reconcile.decision import Decision
 from workflows.reconcile.inspecting import Inspected, Inspecting
 from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome
@@ -75,7 +76,7 @@ class StepRunner:
             decision = await self.functions[step](replace(ctx, inputs=inputs, screen=screen))
             if decision.writes:
                 due = True
-            return screen.outcome(decision)
+            return screen.outcome(_with_hint(decision, ctx))
 
         outcome = await run_steps(ctx.kind, inputs, execute)
         return CheckResult(_with_retries(outcome, ctx), due or ctx.retries.due)
@@ -112,7 +113,7 @@ class StepRunner:
                 ctx = await self._writing(inputs)
                 screen = Screen(ctx.kind.inspection, ctx.marks)
                 decision = await self.functions[step](replace(ctx, screen=screen))
-                return _with_retries(screen.outcome(decision), ctx)
+                return _with_retries(screen.outcome(_with_hint(decision, ctx)), ctx)
 
         return run
 
@@ -174,6 +175,17 @@ class StepRunner:
             restoring=inputs.order.restoring,
         )
         return replace(ctx, guard=guard)
+
+
+def _with_hint(decision: Decision, ctx: StepContext) -> Decision:
+    """Begins a False condition's message with the values in the spec that the external system may refuse."""
+    verdict = decision.verdict
+    if verdict.status or ctx.kind.inspection is None:
+        return decision
+    hint = ctx.kind.inspection.inspector.spec_hint(ctx.inputs.order.spec)
+    if not hint:
+        return decision
+    return replace(decision, verdict=verdict.model_copy(update={"message": f"{hint} {verdict.message}"}))
 
 
 def _with_retries(outcome: Outcome, ctx: StepContext) -> Outcome:

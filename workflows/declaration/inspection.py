@@ -7,8 +7,9 @@ read anyway, so any other reconciliation costs nothing more.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass
+from typing import Any
 
 from workflows.api.child import Child
 
@@ -21,6 +22,7 @@ class Inspector:
     summary      its name in the message of a failure
     is_probe     True for a child that the inspection has made. Steps would remove it as undeclared, so it is hidden
     has_finding  True for a child on which it has recorded a finding
+    spec_hint    describes values in a spec that the system may refuse without giving a cause. Empty if there are none
     """
 
     activity: str
@@ -28,6 +30,7 @@ class Inspector:
     _: KW_ONLY
     is_probe: Callable[[Child], bool]
     has_finding: Callable[[Child], bool]
+    spec_hint: Callable[[Mapping[str, Any]], str]
 
 
 @dataclass(frozen=True)

@@ -8,9 +8,16 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from workflows.declaration.inspection import Inspection, Inspector
 from workflows.declaration.steps import ConditionType
+from workflows.keystone.characters import describe_unstorable
 from workflows.keystone.resync import probes, record
 
-KEYSTONE = Inspector("ask_keystone", "ask Keystone", is_probe=probes.is_probe, has_finding=record.has_finding)
+KEYSTONE = Inspector(
+    "ask_keystone",
+    "ask Keystone",
+    is_probe=probes.is_probe,
+    has_finding=record.has_finding,
+    spec_hint=describe_unstorable,
+)
 
 
 def in_keystone(
