@@ -83,6 +83,7 @@ async def test_revoke_closes_the_connections_of_both_broker_users_and_of_no_othe
             await shell.run("c5c3-orders revoke team-a --yes")
             await closed(previous, current)
             assert await is_open(other)
+            await shell.run("c5c3-orders revoke team-a --yes --undo")
         finally:
             await shell.run("kubectl delete leases -A -l c5c3.io/lockout")
 
