@@ -37,6 +37,7 @@ from workflows.keystoneproject.decide import decide
 from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.observed import Key, Seen, reference_to
 
+PROJECT_ID = "1" * 32
 URL = "https://keystone.example.com/v3"
 ORDER = order()
 WORKING = (condition("Progressing", "True", "Progressing", "Waiting for Domain/cp-domain-default to be ready"),)
@@ -133,7 +134,7 @@ def test_refusal_does_not_suggest_deleting_an_order_that_owns_the_planes_admin_p
     assert "delete this order" in says(
         ask(name="billing", projectName="billing"), "ProjectCollision", requeue_after=600
     )
-    for project in (managed(AVAILABLE, id_="p-1"), managed()):
+    for project in (managed(AVAILABLE, id_=PROJECT_ID), managed()):
         message = says(ask(project, projectName="Billing"), "ProjectCollision", requeue_after=600)
         assert "delete this order" not in message
         assert "spec.korc.adminCredential" in message
@@ -214,13 +215,13 @@ def test_terminating_probe_is_waited_for_and_a_probe_for_another_name_is_deleted
 
 
 def test_available_project_makes_the_order_ready() -> None:
-    decision = ask(managed(AVAILABLE, SUCCESS, id_="p-1"))
+    decision = ask(managed(AVAILABLE, SUCCESS, id_=PROJECT_ID))
     assert "'billing'" in says(decision, "ProjectProvisioned", requeue_after=None)
-    assert decision.fields == {"projectID": "p-1", "projectName": "billing", "domainName": "Default"}
+    assert decision.fields == {"projectID": PROJECT_ID, "projectName": "billing", "domainName": "Default"}
 
 
 def test_the_domain_in_status_is_the_planes_admin_domain() -> None:
-    assert ask(managed(AVAILABLE, id_="p-1"), domainName="Ops").fields["domainName"] == "Ops"
+    assert ask(managed(AVAILABLE, id_=PROJECT_ID), domainName="Ops").fields["domainName"] == "Ops"
 
 
 @pytest.mark.parametrize(
@@ -229,7 +230,7 @@ def test_the_domain_in_status_is_the_planes_admin_domain() -> None:
         managed(*WORKING),
         managed(),
         managed(AVAILABLE),
-        managed(condition("Available", "True", "Success", generation=2), id_="p-1"),
+        managed(condition("Available", "True", "Success", generation=2), id_=PROJECT_ID),
         managed(condition("Progressing", "True", "TransientError", "503")),
     ],
 )
@@ -254,7 +255,7 @@ def test_project_deleted_in_keystone_is_reported_as_failed() -> None:
     gone = managed(
         condition("Progressing", "False", "UnrecoverableError", words),
         condition("Available", "Unknown", "UnrecoverableError", words),
-        id_="p-1",
+        id_=PROJECT_ID,
     )
     assert words in says(ask(gone), "ProjectFailed", APPLY_PROBE)
     assert words in says(ask(gone, by_id(*GONE)), "ProjectFailed")
@@ -262,16 +263,16 @@ def test_project_deleted_in_keystone_is_reported_as_failed() -> None:
 
 def test_a_foreign_project_object_is_left_alone() -> None:
     message = says(
-        ask(managed(AVAILABLE, id_="p-1", labels={"c5c3.io/keystoneproject-name": "reporting"})), "ProjectError"
+        ask(managed(AVAILABLE, id_=PROJECT_ID, labels={"c5c3.io/keystoneproject-name": "reporting"})), "ProjectError"
     )
     assert "was not created by this order" in message
 
 
 def test_a_project_being_deleted_is_waited_for() -> None:
-    says(ask(managed(AVAILABLE, id_="p-1", deleting=True)), "WaitingForProject")
+    says(ask(managed(AVAILABLE, id_=PROJECT_ID, deleting=True)), "WaitingForProject")
 
 
-def by_id(*conditions: dict[str, Any], of: str = "p-1", **more: Any) -> Child:
+def by_id(*conditions: dict[str, Any], of: str = PROJECT_ID, **more: Any) -> Child:
     """An import that asks whether a resource still exists."""
     body = manifests.probe(project_manifests(ORDER, plane()), "billing")
     return korc(*conditions, body={**body, "spec": {**body["spec"], "import": {"id": of}}}, **more)
@@ -283,24 +284,24 @@ GONE = stopped("referenced resource does not exist in OpenStack", "Unrecoverable
 def test_outdated_project_is_updated_only_after_a_probe_confirms_that_it_exists() -> None:
     """Some versions of K-ORC look for the name again if the resource is gone, and any change wakes them."""
     old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
-    for stale in (managed(AVAILABLE, id_="p-1", name="older"), korc(AVAILABLE, id_="p-1", body=old)):
-        decision = ask(stale, known="p-1")
+    for stale in (managed(AVAILABLE, id_=PROJECT_ID, name="older"), korc(AVAILABLE, id_=PROJECT_ID, body=old)):
+        decision = ask(stale, known=PROJECT_ID)
         says(decision, "WaitingForProject", APPLY_PROBE)
-        assert decision.writes[0].body["spec"]["import"] == {"id": "p-1"}
-        says(ask(stale, by_id(*WORKING), known="p-1"), "WaitingForProject")
-        says(ask(stale, by_id(AVAILABLE, id_="p-1"), known="p-1"), "WaitingForProject", APPLY)
+        assert decision.writes[0].body["spec"]["import"] == {"id": PROJECT_ID}
+        says(ask(stale, by_id(*WORKING), known=PROJECT_ID), "WaitingForProject")
+        says(ask(stale, by_id(AVAILABLE, id_=PROJECT_ID), known=PROJECT_ID), "WaitingForProject", APPLY)
         says(
-            ask(stale, by_id(AVAILABLE, id_="p-1", age=timedelta(minutes=3)), known="p-1"),
+            ask(stale, by_id(AVAILABLE, id_=PROJECT_ID, age=timedelta(minutes=3)), known=PROJECT_ID),
             "WaitingForProject",
             DROP_PROBE,
         )
-        says(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0"), known="p-1"), "WaitingForProject", DROP_PROBE)
-        message = says(ask(stale, by_id(*GONE), known="p-1"), "ProjectFailed")
-        for part in ("'billing'", "gone from Keystone", "p-1", "create it again"):
+        says(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0"), known=PROJECT_ID), "WaitingForProject", DROP_PROBE)
+        message = says(ask(stale, by_id(*GONE), known=PROJECT_ID), "ProjectFailed")
+        for part in ("'billing'", "gone from Keystone", PROJECT_ID, "create it again"):
             assert part in message
-        says(ask(stale, by_id(*GONE, age=timedelta(minutes=3)), known="p-1"), "ProjectFailed", DROP_PROBE)
+        says(ask(stale, by_id(*GONE, age=timedelta(minutes=3)), known=PROJECT_ID), "ProjectFailed", DROP_PROBE)
     fetched = condition("Available", "True", "Success", since=NOW - timedelta(seconds=5))
-    says(ask(managed(fetched, id_="p-1", name="older"), known="p-1"), "WaitingForProject", APPLY_PROBE)
+    says(ask(managed(fetched, id_=PROJECT_ID, name="older"), known=PROJECT_ID), "WaitingForProject", APPLY_PROBE)
 
 
 def test_project_with_an_id_too_long_for_an_import_is_probed_by_name() -> None:
@@ -318,7 +319,7 @@ def test_fields_added_by_korc_or_people_cause_no_write() -> None:
     body["metadata"]["labels"]["team"] = "x"
     body["spec"]["managedOptions"] = {"onDelete": "delete"}
     body["spec"]["resource"]["description"] = "mine"
-    says(ask(korc(AVAILABLE, id_="p-1", body=body)), "ProjectProvisioned", requeue_after=None)
+    says(ask(korc(AVAILABLE, id_=PROJECT_ID, body=body)), "ProjectProvisioned", requeue_after=None)
 
 
 # -- a latched connection failure -------------------------------------------------------------------------------
@@ -332,25 +333,27 @@ def just_cleared() -> dict[str, str]:
 
 
 def test_terminal_korc_error_with_an_id_is_cleared_after_a_pause_if_the_project_still_exists() -> None:
-    says(ask(managed(*LATCHED, id_="p-1")), "WaitingForProject", APPLY_PROBE)
-    assert REFUSED in says(ask(managed(*LATCHED, id_="p-1"), by_id(AVAILABLE, id_="p-1")), "ProjectFailed", UNLATCH)
-    says(ask(managed(*LATCHED, id_="p-1"), by_id(*GONE)), "ProjectFailed")
-    says(ask(managed(*LATCHED, id_="p-1", annotations=just_cleared())), "ProjectFailed")
+    says(ask(managed(*LATCHED, id_=PROJECT_ID)), "WaitingForProject", APPLY_PROBE)
+    assert REFUSED in says(
+        ask(managed(*LATCHED, id_=PROJECT_ID), by_id(AVAILABLE, id_=PROJECT_ID)), "ProjectFailed", UNLATCH
+    )
+    says(ask(managed(*LATCHED, id_=PROJECT_ID), by_id(*GONE)), "ProjectFailed")
+    says(ask(managed(*LATCHED, id_=PROJECT_ID, annotations=just_cleared())), "ProjectFailed")
 
 
 def test_terminal_korc_error_is_cleared_after_a_transport_failure_but_not_a_keystone_refusal() -> None:
     for words in ("Expected HTTP 201 but got 409", "Expected HTTP 201 but got 501"):
-        says(ask(managed(*stopped(words), id_="p-1")), "ProjectFailed")
+        says(ask(managed(*stopped(words), id_=PROJECT_ID)), "ProjectFailed")
     for words in (f"{REFUSED} x509", f"{REFUSED} 401", "Unable to re-authenticate: Expected HTTP 201 but got 401"):
-        says(ask(managed(*stopped(words), id_="p-1"), by_id(AVAILABLE, id_="p-1")), "ProjectFailed", UNLATCH)
+        says(ask(managed(*stopped(words), id_=PROJECT_ID), by_id(AVAILABLE, id_=PROJECT_ID)), "ProjectFailed", UNLATCH)
 
 
 def test_terminal_korc_error_on_an_external_plane_keeps_its_specific_reason() -> None:
     for note in ({}, just_cleared()):
-        latched = managed(*LATCHED, id_="p-1", annotations=note)
+        latched = managed(*LATCHED, id_=PROJECT_ID, annotations=note)
         assert (
             says(
-                ask(latched, by_id(AVAILABLE, id_="p-1"), external=URL),
+                ask(latched, by_id(AVAILABLE, id_=PROJECT_ID), external=URL),
                 "EndpointUnreachable",
                 *([] if note else [UNLATCH]),
             )
@@ -386,7 +389,7 @@ def test_update_of_a_project_with_a_terminal_korc_error_waits_for_a_fresh_probe(
         says(ask(other, probe(AVAILABLE, age=timedelta(minutes=2))), "ProjectCollision")
 
 
-@pytest.mark.parametrize("id_", ["", "p-1"])
+@pytest.mark.parametrize("id_", ["", PROJECT_ID])
 def test_an_earlier_orders_project_of_another_name_is_refused(id_: str) -> None:
     assert "'older'" in says(ask(managed(*LATCHED, id_=id_, name="older")), "ProjectError")
 
@@ -419,8 +422,8 @@ DETACHED["spec"] = {**DETACHED["spec"], "managedOptions": {"onDelete": "detach"}
 @pytest.mark.parametrize(
     "project",
     [
-        managed(AVAILABLE, id_="p-1"),
-        managed(*LATCHED, id_="p-1"),
+        managed(AVAILABLE, id_=PROJECT_ID),
+        managed(*LATCHED, id_=PROJECT_ID),
         managed(*LATCHED, finalizers=()),
         managed(*LATCHED, finalizers=("example.org/hold",)),
         korc(*LATCHED, body=DETACHED),
@@ -433,7 +436,7 @@ def test_project_that_is_safe_to_delete_is_deleted_before_its_probe(project: Chi
 
 
 def test_deletion_begins_with_a_probe_that_checks_whether_keystone_answers() -> None:
-    found = decide_removal((PROJECTS,), MARKS, plane(), seen(managed(AVAILABLE, id_="p-1"), None))
+    found = decide_removal((PROJECTS,), MARKS, plane(), seen(managed(AVAILABLE, id_=PROJECT_ID), None))
     assert does(found) == ((Act.CREATE, f"{PROJECT}-before-probe"),)
 
 
@@ -447,7 +450,7 @@ def test_terminating_child_gets_the_planes_current_credentials_reference() -> No
     """K-ORC logs in to release any object, so an outdated cloud name would block the deletion."""
     old, ref = plane(cloudCredentialsRef={"cloudName": "old"}), {"cloudName": "admin"}
     project = korc(
-        AVAILABLE, body=manifests.project(project_manifests(ORDER, old), "billing"), id_="p-1", deleting=True
+        AVAILABLE, body=manifests.project(project_manifests(ORDER, old), "billing"), id_=PROJECT_ID, deleting=True
     )
     asked = korc(*ABSENT, body=manifests.probe(project_manifests(ORDER, old), "billing"), deleting=True)
     for found in (

@@ -23,6 +23,7 @@ from workflows.logins.passwords import GENERATION, MAYBE_RECORDED, generation_of
 from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.observed import Key
 
+USER_ID = "a" * 32
 URL = "https://keystone.example.com/v3"
 CREATED = account(create=True)
 USER, USER_PROBE = ("User", f"{P}user"), ("User", f"{P}user-probe")
@@ -30,9 +31,7 @@ PROJECT, PROJECT_PROBE = ("Project", f"{P}project"), ("Project", f"{P}project-pr
 DOMAIN = ("Domain", f"{P}domain")
 WORKING = condition("Progressing", "True", "Progressing", "Waiting for Secret/x to be created")
 DENIED = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 401")
-STATUS = AccountStatus(
-    secret_name="images-credentials", user_id="user-0", project_id="project-0", password_generation=1
-)
+STATUS = AccountStatus(secret_name="images-credentials", user_id=USER_ID, project_id="project-0", password_generation=1)
 
 
 def secret(generation: int) -> tuple[str, str]:
@@ -85,7 +84,7 @@ def put_user(
     said = str(generation) if mark == "same" else mark
     body = manifests.user(live.reg, over, generation, said)
     sent = {} if applied is None else {"appliedPasswordRef": delivery.password_name(live.reg.ref, applied)}
-    more = {"id_": "user-0", **more}
+    more = {"id_": USER_ID, **more}
     return live.put(body, *(conditions or DONE), resource=sent, **more)
 
 
@@ -368,7 +367,7 @@ def test_provisioned_account_needs_no_writes() -> None:
     says(decision, "AccountProvisioned")
     assert decision.fields["account"] == {
         "secretName": "images-credentials",
-        "userID": "user-0",
+        "userID": USER_ID,
         "projectID": "project-0",
         "passwordGeneration": 1,
     }
@@ -430,7 +429,7 @@ def test_wrong_generation_annotation_does_not_rotate_and_a_missing_one_is_writte
     # Other writes keep the annotation's value, unless it is empty.
     older = manifests.user(live.reg, CREATED, 1, "7")
     older["spec"]["cloudCredentialsRef"] = {"secretName": "old", "cloudName": "admin"}
-    live.put(older, *DONE, id_="user-0", resource={"appliedPasswordRef": secret(1)[1]})
+    live.put(older, *DONE, id_=USER_ID, resource={"appliedPasswordRef": secret(1)[1]})
     assert decided(live).writes[0].body["metadata"]["annotations"] == {GENERATION: "7"}
 
 
@@ -440,7 +439,7 @@ def test_unparsable_password_reference_counts_as_generation_one() -> None:
     body = manifests.user(live.reg, CREATED, 1, "1")
     for ref in ("my-own-secret", "", f"{P}password-v", f"{P}password-vx"):
         body["spec"]["resource"] = {**body["spec"]["resource"], "passwordRef": ref}
-        user = live.put(body, *DONE, id_="user-0", resource={"appliedPasswordRef": ref})
+        user = live.put(body, *DONE, id_=USER_ID, resource={"appliedPasswordRef": ref})
         assert generation_of(user) == 1
         says(decided(live), "WaitingForServiceAccounts", (Act.APPLY, USER))
 
@@ -731,7 +730,7 @@ def test_assignment_with_a_stale_id_is_deleted_and_recreated(
     live, user = Live(), account("reader", create=create)
     whole(live, user)
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
-    ids = {"userID": "user-0", "projectID": "project-0", "roleID": "role-0"}
+    ids = {"userID": USER_ID, "projectID": "project-0", "roleID": "role-0"}
     live.put(body, *DONE, resource=ids)
     says(decided(live, user), "AccountProvisioned")
     live.put(body, *DONE, resource={**ids, field: "before"})
@@ -913,7 +912,7 @@ def test_account_is_not_ready_until_a_removed_role_is_gone() -> None:
     whole(live)
     held = decided(live, CREATED, SWEEPING)
     assert "Role openstack/old to be gone" in says(held, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
-    assert held.fields["account"]["userID"] == "user-0"
+    assert held.fields["account"]["userID"] == USER_ID
 
 
 @pytest.mark.row("A21")
@@ -953,7 +952,7 @@ def test_expired_password_fails_the_account_with_a_remedy() -> None:
         ("", "AccountProvisioned"),
     ):
         sent = {"appliedPasswordRef": delivery.password_name(live.reg.ref, 1), "passwordExpiresAt": expiry}
-        live.put(manifests.user(live.reg, CREATED, 1, "1"), *DONE, resource=sent, id_="user-0")
+        live.put(manifests.user(live.reg, CREATED, 1, "1"), *DONE, resource=sent, id_=USER_ID)
         message = says(decided(live), reason)
         assert decided(live).fields["account"].get("passwordExpiresAt", "") == expiry
         assert ("--ignore-password-expiry" in message) is (reason == "ServiceAccountsFailed")

@@ -16,6 +16,7 @@ from workflows.keystoneservice import manifests
 from workflows.keystoneservice.catalog import decide_catalog
 from workflows.reconcile.decision import Act, Decision
 
+ENDPOINT_ID = "e" * 32
 URL = "https://keystone.example.com/v3"
 TWO = catalog(endpoints=[{"interface": "public", "url": "https://a"}, {"interface": "internal", "url": "http://b"}])
 SERVICE, PROBE = ("Service", f"{P}service"), ("Service", f"{P}service-probe")
@@ -173,7 +174,7 @@ def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
 def test_terminal_error_of_the_service_is_reported_before_those_of_endpoints() -> None:
     live = Live()
     whole(live)
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *stopped(conflict("bad url")), id_="e")
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *stopped(conflict("bad url")), id_=ENDPOINT_ID)
     assert "bad url" in says(decided(live), "CatalogFailed")
     live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
     assert "no right" in says(decided(live), "CatalogFailed")
@@ -187,7 +188,7 @@ def test_endpoint_change_that_keystone_refuses_is_not_ready() -> None:
     live = Live()
     whole(live)
     refused = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 400")
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), AVAILABLE, refused, id_="e")
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), AVAILABLE, refused, id_=ENDPOINT_ID)
     assert "but got 400" in says(decided(live), "WaitingForCatalog")
 
 
@@ -218,7 +219,7 @@ def test_child_available_only_for_an_older_generation_is_not_ready(which: str) -
 def test_wait_on_an_external_plane_takes_its_reason_only_from_the_child_being_waited_for() -> None:
     live = Live(plane(external=URL))
     whole(live)
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), DENIED, id_="e")
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), DENIED, id_=ENDPOINT_ID)
     assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
     live.put(manifests.entry(live.reg, TWO).service, WORKING, id_="s")
     says(decided(live), "WaitingForCatalog")
@@ -228,12 +229,12 @@ def test_changed_url_is_applied_after_the_endpoint_was_checked_by_id() -> None:
     live = Live()
     whole(live)
     body = manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0].model_copy(update={"url": "https://old"}))
-    live.put(body, AVAILABLE, id_="e")
+    live.put(body, AVAILABLE, id_=ENDPOINT_ID)
     first = decided(live)
     says(first, "WaitingForCatalog", (Act.CREATE, ("Endpoint", f"{PUBLIC[1]}-probe")))
-    assert first.writes[0].body["spec"]["import"] == {"id": "e"}
+    assert first.writes[0].body["spec"]["import"] == {"id": ENDPOINT_ID}
     fetched = condition("Available", "True", "Success", since=NOW)
-    live.put(first.writes[0].body, fetched, id_="e", resource={"enabled": True, "url": "https://old"})
+    live.put(first.writes[0].body, fetched, id_=ENDPOINT_ID, resource={"enabled": True, "url": "https://old"})
     says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
 
 
@@ -245,7 +246,7 @@ def test_service_deleted_by_hand_has_its_endpoints_deleted_first() -> None:
     said = says(decided(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
     assert "created again once it is gone" in said
     for each in TWO.endpoints:
-        live.put(manifests.entry(live.reg, TWO).endpoint(each), *DONE, id_="e", deleting=True)
+        live.put(manifests.entry(live.reg, TWO).endpoint(each), *DONE, id_=ENDPOINT_ID, deleting=True)
     says(decided(live), "WaitingForCatalog")
     for each in TWO.endpoints:
         live.drop(manifests.entry(live.reg, TWO).endpoint(each))
@@ -343,10 +344,17 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
     live, (public, internal) = Live(), TWO.endpoints
     whole(live)
     for endpoint in TWO.endpoints:
-        live.put(manifests.entry(live.reg, TWO).endpoint(endpoint), *DONE, id_="e", resource={"serviceID": "service-0"})
+        live.put(
+            manifests.entry(live.reg, TWO).endpoint(endpoint),
+            *DONE,
+            id_=ENDPOINT_ID,
+            resource={"serviceID": "service-0"},
+        )
     says(decided(live), "CatalogRegistered")
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
-    live.put(manifests.entry(live.reg, TWO).endpoint(internal), *DONE, id_="e", resource={"serviceID": "service-1"})
+    live.put(
+        manifests.entry(live.reg, TWO).endpoint(internal), *DONE, id_=ENDPOINT_ID, resource={"serviceID": "service-1"}
+    )
     decision = decided(live)
     message = says(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
     for part in ("serviceID service-0", f"Service openstack/{P}service now has the id service-1", "created again"):
@@ -355,14 +363,16 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
     live.put(
         manifests.entry(live.reg, TWO).endpoint(public),
         *DONE,
-        id_="e",
+        id_=ENDPOINT_ID,
         resource={"serviceID": "service-0"},
         deleting=True,
     )
     says(decided(live), "WaitingForCatalog")
     live.drop(manifests.entry(live.reg, TWO).endpoint(public))
     says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
-    live.put(manifests.entry(live.reg, TWO).endpoint(public), *DONE, id_="e", resource={"serviceID": "service-1"})
+    live.put(
+        manifests.entry(live.reg, TWO).endpoint(public), *DONE, id_=ENDPOINT_ID, resource={"serviceID": "service-1"}
+    )
     says(decided(live), "CatalogRegistered")
 
 
@@ -371,7 +381,7 @@ def test_endpoint_without_a_reported_service_id_is_not_recreated(told: dict[str,
     live = Live()
     whole(live)
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
-    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *DONE, id_="e", resource=told)
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *DONE, id_=ENDPOINT_ID, resource=told)
     says(decided(live), "CatalogRegistered")
 
 
@@ -379,6 +389,9 @@ def test_endpoint_that_korc_is_still_working_on_is_not_recreated() -> None:
     live = Live()
     whole(live)
     live.put(
-        manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), WORKING, id_="e", resource={"serviceID": "gone"}
+        manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]),
+        WORKING,
+        id_=ENDPOINT_ID,
+        resource={"serviceID": "gone"},
     )
     says(decided(live), "WaitingForCatalog")
