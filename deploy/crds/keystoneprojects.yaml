@@ -94,12 +94,6 @@ spec:
                   type: string
                   minLength: 1
                   maxLength: 255
-                  x-kubernetes-validations:
-                    # Keystone would answer 500, which also stops the project's roles and credentials. A stored value stays valid.
-                    - rule: >-
-                        (oldSelf.hasValue() && oldSelf.value() == self) || !self.matches('[\\x{10000}-\\x{10FFFF}]')
-                      optionalOldSelf: true
-                      message: description has an emoji or another character above U+FFFF, which Keystone cannot store in MySQL or MariaDB
                 # No default: it would turn into Delete when an older definition or a manifest has dropped the field.
                 deletionPolicy:
                   description: >-

@@ -28,5 +28,14 @@ async def test_order_with_an_emoji_names_the_field_and_can_be_deleted(real_stack
         assert f"Remove it from {field}" in str(status)
     await named.is_ready()
 
-    tenant.project.spec["description"] = "🚀"
-    assert "spec.description" in await shell.run("! kubectl create -f -", json.dumps(tenant.project.body))
+
+async def test_team_is_ready_again_once_the_emoji_has_left_its_projects_description(tenants):
+    tenant = tenants()
+    await tenant.ready()
+    await tenant.project.edit(description="Shop 🚀")
+    status = await until(tenant.project.status, lambda status: "but got 500" in str(status))
+    assert "Remove it from spec.description" in str(status)
+    assert await tenant.credential.logs_in()
+
+    await tenant.project.edit(description="Shop")
+    await tenant.ready()

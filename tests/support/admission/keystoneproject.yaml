@@ -14,8 +14,6 @@ create:
   - {case: a retained project with a description, set: {spec.deletionPolicy: Retain, spec.description: The web shop}, admitted: true}
   - {case: a deletion policy that is none, set: {spec.deletionPolicy: Orphan}, refused: Unsupported value, field: spec.deletionPolicy}
   - {case: an empty description, set: {spec.description: ""}, refused: at least 1 chars long, field: spec.description}
-  - {case: a description with an emoji, set: {spec.description: "Shop \U0001F680"}, refused: description has an emoji, field: spec.description}
-  - {case: a description with characters of three bytes, set: {spec.description: "É本☃"}, admitted: true}
   - {case: a description of 256 characters, set: {spec.description: !times [256, a]}, refused: Too long, field: spec.description}
   - {case: an existing project in another domain, set: {spec.existing: true, spec.domainName: corp}, admitted: true}
   - {case: a domain for a new project, set: {spec.domainName: corp}, refused: "domainName needs existing: true", field: spec.domainName}
@@ -58,7 +56,6 @@ update:
   - {case: existing and a domain added, set: {spec.existing: true, spec.domainName: corp}, admitted: true}
   - {case: existing removed, stored: {spec.existing: true}, unset: [spec.existing], admitted: true}
   - {case: Retain taken back, stored: {spec.deletionPolicy: Retain}, set: {spec.deletionPolicy: Delete}, admitted: true}
-  - {case: an emoji added to the description, stored: {spec.description: Shop}, set: {spec.description: "Shop \U0001F680"}, refused: description has an emoji, field: spec.description}
   - {case: another description, stored: {spec.description: first}, set: {spec.description: second}, admitted: true}
   - {case: a label, set: {metadata.labels: {a: b}}, admitted: true}
   - {case: a finalizer, set: {metadata.finalizers: [c5c3.io/keystoneproject-teardown]}, admitted: true}
