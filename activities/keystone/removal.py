@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from functools import partial
 
+from activities.clients.kube.neighbours import list_beside_planes
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
@@ -17,6 +18,7 @@ from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, decide_consum
 from workflows.keystone.teardown.removal import KORC
 from workflows.keystone.teardown.revocation import revocations, substitutes
 from workflows.reconcile.naming import CLAIMS, claim_name, keystone_name_key
+from workflows.reconcile.observed import child_of
 
 _CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
 _OF_A_SERVICE = "c5c3.io/keystoneservice-name"
@@ -49,19 +51,23 @@ async def read_for_removal(ctx: StepContext, projection: Projection) -> None:
 
 
 async def read_importers(ctx: StepContext, projection: Projection) -> None:
-    """Reads the imports of other orders that may use a project which this order has made.
+    """Reads the imports of other orders, on any plane, that may use a project which this order has made.
 
     A KeystoneService's project is kept only for a KeystoneProject. Among services, it goes with the one that made it.
     """
+    namespace = ctx.inputs.order.plane_namespace
     for project in projection.seen.of_kind(KORC_PROJECT):
-        if projects.is_import(project) or not project.status.id or not ctx.marks.own(project.metadata):
+        if projects.is_import(project) or not ctx.marks.own(project.metadata):
             continue
-        selectors: list[dict[str, str | None]] = [{projects.IMPORTS: project.status.id}]
+        # A restored child has no id yet, so any import could be of its project.
+        selectors: list[dict[str, str | None]] = [{projects.IMPORTS: project.status.id or None}]
         if ctx.kind.resource == KEYSTONE_PROJECT:
             selectors.append({_OF_A_SERVICE: None})
         for labels in selectors:
-            for other in (await ctx.management.list(KORC_PROJECT, project.metadata.namespace, labels=labels))["items"]:
-                projection.take(KORC_PROJECT, other)
+            for other in await list_beside_planes(ctx.management, KORC_PROJECT, namespace, labels=labels):
+                # The removal would sweep what an earlier order of this name has left beside another plane.
+                if not ctx.marks.own(child_of(KORC_PROJECT, other).metadata):
+                    projection.take(KORC_PROJECT, other)
 
 
 async def read_joined(ctx: StepContext, projection: Projection) -> None:

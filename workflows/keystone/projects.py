@@ -20,11 +20,18 @@ from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef
 
 IMPORTS = "c5c3.io/imports-project"
-"""Label of a KeystoneProject's import: the project's id. The order that has made the project finds its users by it."""
+"""Label of a KeystoneProject's import, and of the probe before it: the project's id.
+
+The order that has made the project finds its users by it.
+"""
 
 ACCEPT_RENAME = (
     "To accept the new name instead, delete this order with deletionPolicy: Retain, have the platform team allow the"
     " project under that name, and order it with existing: true."
+)
+ACCEPT_DOMAIN_RENAME = (
+    "To accept a new name of the domain instead, have the platform team allow the project in that domain, and edit"
+    " domainName in this order."
 )
 
 
@@ -50,17 +57,25 @@ def is_deleted_with(project: Child) -> bool:
 
 def importers(project: Child, seen: Seen) -> list[Child]:
     """Returns the children by which other orders use the project of this managed child."""
-    if project.kind != KORC_PROJECT or not project.status.id:
+    if project.kind != KORC_PROJECT:
         return []
-    return [
-        other
-        for other in seen.of_kind(KORC_PROJECT)
-        if is_import(other)
-        and project.status.id in (imported_id(other), other.status.id)
-        and not other.metadata.name.endswith(lookup.PROBE)
-        # An import that is being deleted counts too, because its order has promised that the project stays.
-        and (IMPORTS in other.metadata.labels or not other.deleting)
-    ]
+    return [other for other in seen.of_kind(KORC_PROJECT) if _is_in_use(other) and _imports(other, project)]
+
+
+def _is_in_use(child: Child) -> bool:
+    """True for an import by which an order uses a project, or is about to."""
+    if not is_import(child):
+        return False
+    if IMPORTS in child.metadata.labels:
+        return True  # also while it is being deleted, because its order has promised that the project stays
+    return not child.deleting and not child.metadata.name.endswith(lookup.PROBE)
+
+
+def _imports(child: Child, project: Child) -> bool:
+    if project.status.id:
+        return project.status.id in (imported_id(child), child.status.id)
+    # K-ORC would find the project of a restored child by the order's tag, and delete it.
+    return not adoption.order_tags(project).isdisjoint(child.status.resource.get("tags") or ())
 
 
 def is_reserved(plane: ControlPlane, name: str) -> bool:

@@ -68,7 +68,7 @@ def _fate(spec: KeystoneProjectSpec, live: Child) -> str:
         return "It stays when this order is deleted."
     if spec.keeps_project:
         return "The project is not marked as retained yet, but deleting this order leaves it in Keystone."
-    return "It is deleted with this order."
+    return "It is deleted with this order, unless another order uses it then."
 
 
 def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.Probed:

@@ -48,14 +48,18 @@ def probe(children: Manifests, name: str) -> Body:
 
 def imported_project(children: Manifests, project_id: str) -> Body:
     """Returns the K-ORC Project that uses an existing project."""
-    body = children.child(KORC_PROJECT, PROJECT)
-    body["metadata"]["labels"][projects.IMPORTS] = project_id
-    return importing(body, children.plane.cred_ref, {"id": project_id})
+    return _import_by_id(children, PROJECT, project_id)
 
 
 def probe_by_id(children: Manifests, project_id: str) -> Body:
     """Returns the import that reads an existing project before the order uses it."""
-    return importing(children.child(KORC_PROJECT, PROBE), children.plane.cred_ref, {"id": project_id})
+    return _import_by_id(children, PROBE, project_id)
+
+
+def _import_by_id(children: Manifests, suffix: str, project_id: str) -> Body:
+    body = children.child(KORC_PROJECT, suffix)
+    body["metadata"]["labels"][projects.IMPORTS] = project_id
+    return importing(body, children.plane.cred_ref, {"id": project_id})
 
 
 def domain(children: Manifests, name: str) -> Body:

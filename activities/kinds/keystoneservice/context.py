@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from activities.clients.errors import Failure
+from activities.keystone.removal import read_importers
 from activities.projection import claims
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
@@ -122,6 +123,7 @@ class ServiceContext(StepContext):
         # Once the block was Ready with this spec, a child with another name was edited, and is corrected in place.
         if self._was_swept(block) or not identity.may_have_former_identity(self.order, declared, projection.seen):
             return BlockReading(block, starts_over=lacks_child)
+        await read_importers(self, projection)  # a former project stays if another order uses it
         held = await projection.held(self.plane.namespace, self._deciding_claims(block, projection))
         return BlockReading(block, starts_over=True, claims=held)
 
