@@ -146,7 +146,9 @@ def _as_imported(live: Child, of_domain: probing.Probed, consent: AllowedProject
 
     if difference:
         reason = findings.CHANGED
-        message = f"{difference} The order goes on once that is undone. {projects.ACCEPT_RENAME}"
+        has_its_name = _is_same(str(live.status.resource.get("name")), consent.name)
+        remedy = projects.ACCEPT_DOMAIN_RENAME if has_its_name else projects.ACCEPT_RENAME
+        message = f"{difference} The order goes on once that is undone. {remedy}"
     elif live.status.resource.get("enabled") is not True:
         reason = findings.DISABLED
         message = (

@@ -135,7 +135,8 @@ async def test_change_by_hand_is_reported_until_it_is_undone(story, row, change,
         await story.backup_is_made()
         await story.lose_and_restore([story.project], status=False)
         await story.turns(6, 1)
-    assert (await reported(story, story.project))[0] == reason
+    found, message = await reported(story, story.project)
+    assert (found, "edit domainName" in message) == (reason, row == "corp")
 
     fields |= before
     await story.turns(12, 30)

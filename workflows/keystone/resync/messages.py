@@ -39,9 +39,10 @@ def describe(
             sentences.append(_changed(child, finding, region))
         elif not _went_with_another(child, gone, account_is_gone=account_is_gone):
             sentences.append(_missing(order, child, by_name))
-    if order.kind == kinds.KEYSTONE_PROJECT.kind and any(finding.changed for _, finding in findings):
-        sentences.append(projects.ACCEPT_RENAME)
-    if order.kind == kinds.KEYSTONE_ROLE_ASSIGNMENT.kind and any(finding.changed for _, finding in findings):
+    changed = {child.kind for child, finding in findings if finding.changed}
+    if order.kind == kinds.KEYSTONE_PROJECT.kind and changed:
+        sentences.append(projects.ACCEPT_RENAME if kinds.KORC_PROJECT in changed else projects.ACCEPT_DOMAIN_RENAME)
+    if order.kind == kinds.KEYSTONE_ROLE_ASSIGNMENT.kind and changed:
         sentences.append(_ACCEPT_RENAME)
     return " ".join(sentences)
 
