@@ -6,12 +6,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from workflows.api.controlplane import is_paused
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_USER
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneuser import KeystoneUserStatus
 from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.keystone import findings
+from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import plane_of
 from workflows.reconcile.payloads import StepInput
@@ -28,6 +30,9 @@ WAITING_FOR_ORDER = frozenset({WAITING_FOR_USER, WAITING_FOR_PROJECT, NO_ROLE})
 
 REFERENCED_BY_ASSIGNMENTS = "ReferencedByRoleAssignments"
 REFERENCED_BY_CREDENTIALS = "ReferencedByApplicationCredentials"
+
+DUPLICATE_ROLE = "DuplicateRoleAssignment"
+"""The reason of a KeystoneRoleAssignment that grants its role once another order for that role is gone."""
 
 ROTATION_REFUSED = "RotationRefused"
 """The reason of a KeystoneUser whose next password Keystone keeps refusing."""
@@ -138,13 +143,33 @@ def check_withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
 def is_last_role(name: str, assignments: Sequence[Body]) -> bool:
     """True if removing the KeystoneRoleAssignment `name` takes away the user's last role on the project.
 
-    That is so if all granted `assignments` are being deleted, and this one has the latest deletion time.
+    That is so if all granted `assignments` are being deleted, this one has the latest deletion time, and no other order
+    is waiting to grant its role again.
     """
-    metadata = [order["metadata"] for order in granted(assignments)]
-    if not metadata or not all(meta.get("deletionTimestamp") for meta in metadata):
+    orders = granted(assignments)
+    if not orders or not all(order["metadata"].get("deletionTimestamp") for order in orders):
         return False
-    last = max(metadata, key=lambda meta: (meta["deletionTimestamp"], meta["name"]))
-    return bool(last["name"] == name)
+    last = max(orders, key=lambda order: (order["metadata"]["deletionTimestamp"], order["metadata"]["name"]))
+    return last["metadata"]["name"] == name and not _has_successor(last, assignments)
+
+
+def _has_successor(deleted: Body, assignments: Sequence[Body]) -> bool:
+    """True if another order grants the same role as soon as this one is gone, as after the order's rename."""
+    role = keystone_name_key(deleted["spec"]["role"])
+    staying = [order for order in assignments if not order["metadata"].get("deletionTimestamp")]
+    duplicates = [order for order in staying if keystone_name_key(order["spec"]["role"]) == role]
+    if not duplicates:
+        return False
+    successor = first_in_line(duplicates)
+    if plane_of(successor) != plane_of(deleted) or is_paused(successor["metadata"].get("annotations")):
+        return False
+    # With this reason, the order has passed the plane's consent and the checks of its user and project.
+    return condition_of(successor, "AssignmentReady").get("reason") == DUPLICATE_ROLE
+
+
+def first_in_line(duplicates: Sequence[Body]) -> Body:
+    """Returns the order that is served, of several that name the same role."""
+    return min(duplicates, key=lambda order: (order["metadata"]["creationTimestamp"], order["metadata"]["name"]))
 
 
 def condition_of(order: Body, type_: str) -> Body:

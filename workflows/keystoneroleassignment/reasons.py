@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from workflows.keystone import membership
+
 ASSIGNMENT_READY = "AssignmentReady"
 
 ASSIGNED = "RoleAssigned"
@@ -10,7 +12,7 @@ GROUP_NOT_ALLOWED = "GroupNotAllowed"
 PROJECT_NOT_ALLOWED = "ProjectNotAllowed"
 WAITING_FOR_GROUP = "WaitingForGroup"
 GROUP_MISMATCH = "GroupNameMismatch"
-DUPLICATE = "DuplicateRoleAssignment"
+DUPLICATE = membership.DUPLICATE_ROLE
 COLLISION = "RoleAssignmentCollision"
 WAITING = "WaitingForServiceAccounts"
 FAILED = "RoleAssignmentFailed"

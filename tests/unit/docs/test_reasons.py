@@ -124,7 +124,7 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
         "decide_secret": {backup.DELIVERY_REFUSED},
         "korc.classify_wait": {reason for _, reason in korc._CLASSES},
         "membership.check_references": set(constants(membership).values())
-        - {membership.ROTATION_REFUSED, membership.NO_ROLE}
+        - {membership.ROTATION_REFUSED, membership.NO_ROLE, membership.DUPLICATE_ROLE}
         - {each.hold for each in REGISTRY.references},
     }
     for node in (node for tree in sources(name.lower()) for node in ast.walk(tree)):
