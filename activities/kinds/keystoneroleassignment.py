@@ -60,13 +60,16 @@ async def assign_role(ctx: StepContext) -> Decision:
             await projection.get_missing(manifests.domain(children, group))
         if revocations(ctx.marks, projection.seen):
             await projection.list(ctx.plane.namespace, {KORC_PROJECT})
-        await _read_made_grant(ctx, projection)
-        await _read_lease(request, projection)
+        await _read_made_ids(ctx, projection)
+        grant = request.grant(projection.seen)
+        await _read_leases(ctx, grant, projection)
         try:
             decision = await projection.drive(partial(decide.decide, request))
-            if await _read_lease(request, projection):  # the imports have only just reported their ids
-                return await projection.drive(partial(decide.decide, request))
-            return decision
+            resolved = request.grant(projection.seen)
+            if resolved in (None, grant):
+                return decision
+            await _read_leases(ctx, resolved, projection)  # the imports have only just reported their ids
+            return await projection.drive(partial(decide.decide, request))
         except ApplicationError as error:
             if error.type != TRANSPORT_RETRY_FAILED:
                 raise
@@ -74,25 +77,31 @@ async def assign_role(ctx: StepContext) -> Decision:
             raise ApplicationError(error.message, type=reasons.ERROR, non_retryable=True) from None
 
 
-async def _read_lease(request: decide.Request, projection: Projection) -> bool:
-    """Reads the Lease of the requested grant. Returns False if it was read before, or if the ids are unknown."""
-    grant = request.grant(projection.seen)
-    if grant is None or projection.seen.has_read(claim.lease(request.children, grant)):
-        return False
-    await projection.get(claim.lease(request.children, grant))
-    return True
+async def _read_leases(ctx: StepContext, grant: claim.Grant | None, projection: Projection) -> None:
+    """Reads the Leases by which any order may have claimed the grant. `grant` is None while its ids are unknown."""
+    if grant is None:
+        return
+    lease = claim.lease(ctx.children, grant)
+    if grant.to_group:
+        await projection.get_beside_planes(lease)
+    else:
+        await projection.get_missing(lease)
 
 
 async def _read_made_grant(ctx: StepContext, projection: Projection) -> None:
-    """Reads the objects that identify the grant of the order's listed children, and then that grant's Lease."""
+    """Reads the grant of the order's listed children, and then its Leases."""
+    await _read_made_ids(ctx, projection)
+    await _read_leases(ctx, claim.made_grant(ctx.children, projection.seen), projection)
+
+
+async def _read_made_ids(ctx: StepContext, projection: Projection) -> None:
+    """Reads the objects that identify the grant of the order's listed children."""
     children = ctx.children
     if claim.made_grant(children, projection.seen) is None:
         await projection.get_missing(*claim.joined_now(children, projection.seen))
         if unresolved := [group for group in projection.seen.of_kind(KORC_KEYSTONE_GROUP) if not group.status.id]:
             domains = (reference(KORC_DOMAIN, ctx.plane.namespace, domain_of(group)) for group in unresolved)
             await projection.get_missing(*domains)
-    if grant := claim.made_grant(children, projection.seen):
-        await projection.get_missing(claim.lease(children, grant))
 
 
 @implements(kind.SETTLE_CLAIM)

@@ -93,6 +93,10 @@ class Projection:
         """Reads these objects by name, regardless of their owner."""
         await asyncio.gather(*(self._reader.get(Key.of(body)) for body in bodies))
 
+    async def get_beside_planes(self, body: Body) -> None:
+        """Reads this object, and those of the same name in the namespaces of the other planes."""
+        await self._reader.get_beside_planes(Key.of(body))
+
     async def get_missing(self, *bodies: Body) -> None:
         """Reads by name those of these objects that have not been found yet.
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.neighbours import list_beside_planes
 from activities.projection.cache import Cache
 from workflows.api.kinds import SECRET, Kind
 from workflows.reconcile.observed import Key
@@ -68,6 +69,14 @@ class Reader:
                 self.cache.record_absent(key)
             else:
                 self.cache.record(key.kind, raw)
+
+    async def get_beside_planes(self, key: Key) -> None:
+        """Reads the object, and those of the same name in the namespaces of the other planes."""
+        found = await list_beside_planes(self.management, key.kind, key.namespace, name=key.name)
+        if not any(raw["metadata"]["namespace"] == key.namespace for raw in found):
+            self.cache.record_absent(key)
+        for raw in found:
+            self.cache.record(key.kind, raw)
 
     async def list(self, key: Key, *, any_owner: bool = False, contents: bool = False) -> None:
         """Reads the order's objects of the key's kind into the cache, or only one if the key has a name.

@@ -68,6 +68,8 @@ class Writer:
                     await self._claim(write)
                 case Act.READ_CLAIM:
                     await read_claim(self._reader, write)
+                case Act.READ_BESIDE_PLANES:
+                    await self._reader.get_beside_planes(write.key)
                 case Act.CREATE:
                     await self._create(write)
                 # The object was only assumed to be missing, and an apply could change a foreign object of that name.

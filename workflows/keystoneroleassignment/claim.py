@@ -8,6 +8,10 @@ order waits for the Lease, and then grants the role again.
 A RoleAssignment can also exist without a Lease, after an upgrade or a restore. Its order then takes the Lease. If
 another order has it, the RoleAssignment is detached and deleted, which leaves the grant to that order.
 
+Planes that share a Keystone can grant the same role to a group, and each has its Leases in its own namespace. So the
+order for a group reads the Leases of that name beside all planes, and again right after it has created its own. The
+oldest counts, and the other orders release theirs. An ordered user has roles from one plane only.
+
 A Lease belongs to the order whose labels it has. They stay the same if the order's cluster gets another name.
 """
 
@@ -16,7 +20,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, LEASE
+from workflows.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE_ASSIGNMENT, LEASE
 from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
 from workflows.keystone import korc
@@ -41,6 +45,7 @@ class Grant(NamedTuple):
     role: str
     actor: str
     project: str
+    to_group: bool = False
 
 
 # -- the grant --------------------------------------------------------------------------------------------------------
@@ -56,13 +61,17 @@ def reported_grant(assignment: Child) -> Grant | None:
     actor = ids.get("userID") or ids.get("groupID")
     if not (ids.get("roleID") and actor and ids.get("projectID")):
         return None
-    return Grant(ids["roleID"], actor, ids["projectID"])
+    return Grant(ids["roleID"], actor, ids["projectID"], to_group=bool(ids.get("groupID")))
 
 
 def resolved_grant(joined: list[Body], seen: Seen) -> Grant | None:
     """Returns the grant that the objects for a role, an actor and a project stand for, once each has its id."""
     ids = [live.status.id for live in map(seen.of, joined) if live is not None and live.status.id]
-    return Grant(*ids) if len(ids) == len(Grant._fields) else None
+    match ids:
+        case [role, actor, project]:
+            return Grant(role, actor, project, to_group=any(body["kind"] == KORC_KEYSTONE_GROUP for body in joined))
+        case _:
+            return None
 
 
 def joined_now(children: Manifests, seen: Seen) -> list[Body]:
@@ -90,13 +99,25 @@ def lease(children: Manifests, grant: Grant) -> dict[str, Any]:
 
 def own_leases(children: Manifests, seen: Seen) -> list[Child]:
     claims = (live for live in seen.of_kind(LEASE) if live.metadata.labels.get(CLAIMS) == GRANT)
-    return [live for live in claims if children.marks.own(live.metadata)]
+    return [live for live in claims if _is_own(live, children)]
+
+
+def _is_own(live: Child, children: Manifests) -> bool:
+    # Beside another plane, the same labels are those of an earlier order of this name.
+    return live.metadata.namespace == children.plane.namespace and children.marks.own(live.metadata)
 
 
 def foreign_lease(children: Manifests, grant: Grant | None, seen: Seen) -> Child | None:
-    """Returns the grant's Lease if another order has it."""
-    live = seen.of(lease(children, grant)) if grant else None
-    return live if live is not None and not children.marks.own(live.metadata) else None
+    """Returns the grant's oldest Lease if another order has it."""
+    if grant is None:
+        return None
+    name = lease(children, grant)["metadata"]["name"]
+    leases = [live for live in seen.of_kind(LEASE) if live.metadata.name == name]
+    if not leases:
+        return None
+    # A creation time has whole seconds. Within a second, the versions show which Lease came first.
+    oldest = min(leases, key=lambda live: (live.metadata.creation_timestamp, int(live.metadata.resource_version)))
+    return None if _is_own(oldest, children) else oldest
 
 
 def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Seen) -> tuple[Write, ...]:
@@ -112,7 +133,8 @@ def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Seen) -> tu
     if live is None:
         ids = f"role {grant.role} of {grant.actor} on project {grant.project}"
         meta = {**wanted["metadata"], "labels": {**children.marks.labels, CLAIMS: GRANT}, "annotations": {_IDS: ids}}
-        return (write(Act.CREATE, {**wanted, "metadata": meta, "spec": spec}),)
+        creation = write(Act.CREATE, {**wanted, "metadata": meta, "spec": spec})
+        return (creation, write(Act.READ_BESIDE_PLANES, wanted)) if grant.to_group else (creation,)
     if live.spec.get("holderIdentity") != order.workflow_id:
         return (patch(wanted, {"spec": spec}),)  # the order's cluster has got another name
     return ()
@@ -122,6 +144,11 @@ def releasing_others(children: Manifests, grant: Grant, seen: Seen) -> tuple[Wri
     """Releases the Lease of the order's former grant, after its role, actor or project has got a new id."""
     name = lease(children, grant)["metadata"]["name"]
     return _releasing([live for live in own_leases(children, seen) if live.metadata.name != name])
+
+
+def releasing_all(children: Manifests, seen: Seen) -> tuple[Write, ...]:
+    """Releases the order's Leases, after an order of another plane has come first."""
+    return _releasing(own_leases(children, seen))
 
 
 def _releasing(leases: list[Child]) -> tuple[Write, ...]:

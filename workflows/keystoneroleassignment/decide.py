@@ -226,7 +226,8 @@ def _claim_first(request: Request, role: ChildState, seen: Seen) -> Decision | N
     if foreign := claim.foreign_lease(children, grant, seen):
         cleanup = decide_removal(CHILDREN, children.marks, children.plane, seen, _is_no_probe)
         verdict = _granted_by_another(request, foreign)
-        return Decision(verdict=verdict, writes=cleanup.writes, fields=dict.fromkeys(request.joined))
+        writes = (*claim.releasing_all(children, seen), *cleanup.writes)
+        return Decision(verdict=verdict, writes=writes, fields=dict.fromkeys(request.joined))
 
     lease = claim.lease(children, grant)
     project = seen.of(request.joined["projectID"])
@@ -397,10 +398,10 @@ def _same_actor(inputs: StepInput, sibling: Body) -> bool:
 
 def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:
     """Refuses all but the oldest of the orders that have the same names for the actor, the project and the role."""
-    metadata = [order["metadata"] for order in _same_role(inputs, siblings) if _same_actor(inputs, order)]
-    if not metadata:
+    duplicates = [order for order in _same_role(inputs, siblings) if _same_actor(inputs, order)]
+    if not duplicates:
         return None
-    oldest = min(metadata, key=lambda meta: (meta["creationTimestamp"], meta["name"]))["name"]
+    oldest = membership.first_in_line(duplicates)["metadata"]["name"]
     if oldest == inputs.ref.name:
         return None
     actor = "group" if "group" in inputs.order.spec else "user"

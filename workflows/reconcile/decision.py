@@ -20,6 +20,7 @@ class Act(Enum):
     DELETE = "delete, unless the object has changed since it was read"
     CLAIM = "claim a name against other orders"
     READ_CLAIM = "read who claims a name"
+    READ_BESIDE_PLANES = "read the objects of this name beside all planes"
     UNLATCH = "patch the status so that the controller tries again, and then the metadata"
     WAKE = "patch the annotations, which ends the pause of a controller that is failing"
     DETACH = "patch the child, unless it has changed, so that its deletion leaves the external resource"
