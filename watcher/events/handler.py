@@ -302,14 +302,16 @@ class EventHandler:
                 self._enqueue([plane])
 
     def _drop(self, ref: OrderRef) -> None:
-        """Removes an order from the index, and enqueues the orders of its plane that report a name collision.
+        """Removes an order from the index, and enqueues the orders that may be waiting for one of its claims.
 
-        The removed order's claims are released, so the name that they wait for may be free now.
+        A name is claimed on one plane, and a grant on all planes.
         """
         plane = self._index.plane(ref)
-        colliding = self._index.waiting(Awaited.NAME)
+        waiting = {other for other in self._index.waiting(Awaited.NAME) if self._index.plane(other) == plane}
+        if ref in self._index:
+            waiting |= {other for other in self._index.waiting(Awaited.GRANT) if other.kind == ref.kind}
         self._index.drop(ref)
-        if others := [other for other in colliding - {ref} if self._index.plane(other) == plane]:
+        if others := waiting - {ref}:
             self._enqueue(others)
 
     def _link(self, ref: OrderRef, body: Object | None) -> None:

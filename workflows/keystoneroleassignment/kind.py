@@ -5,6 +5,7 @@ from dataclasses import replace
 from workflows.api import kinds
 from workflows.api.orders.keystoneroleassignment import KeystoneRoleAssignmentSpec
 from workflows.declaration.kind import Identity, OrderKind, own_claim
+from workflows.declaration.plane import Awaited
 from workflows.declaration.references import Reference
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Cutoff, Delete, Removal, Stage, Step
 from workflows.keystone.declared import FOR_RESOURCES
@@ -23,7 +24,7 @@ KIND = OrderKind(
     resource=_RESOURCE,
     spec=KeystoneRoleAssignmentSpec,
     reasons=reasons,
-    plane=replace(FOR_RESOURCES, reads_roles=True),
+    plane=replace(FOR_RESOURCES, reads_roles=True, awaits={Awaited.GRANT: (reasons.DUPLICATE,)}),
     references=(
         Reference(
             _RESOURCE, ("userRef",), kinds.KEYSTONE_USER, HOLD, "user", "Keystone removes a deleted user's roles."

@@ -16,6 +16,7 @@ from workflows.api.kinds import (
     CONTROL_PLANE,
     CREDENTIAL_ROTATION,
     KEYSTONE_PROJECT,
+    KEYSTONE_ROLE_ASSIGNMENT,
     KEYSTONE_SERVICE,
     MARIADB_DATABASE,
     SECRET,
@@ -74,6 +75,16 @@ def test_deleted_order_signals_the_orders_that_collide() -> None:
     house = waiting(KEYSTONE_PROJECT, "ProjectCollision")
     house.handler(KEYSTONE_PROJECT).on_event("DELETED", order("done"))
     assert signalled(house) == "a b c done"
+
+
+def test_deleted_role_assignment_signals_the_duplicates_of_every_plane_and_namespace() -> None:
+    house = waiting(KEYSTONE_ROLE_ASSIGNMENT, "DuplicateRoleAssignment")
+    for kind, expected in ((KEYSTONE_PROJECT, "owner"), (KEYSTONE_ROLE_ASSIGNMENT, "a b c owner")):
+        owner = order("owner", "team-b", plane="another")
+        house.handler(kind).on_event("ADDED", owner)
+        assert signalled(house) == "owner"
+        house.handler(kind).on_event("DELETED", owner)
+        assert signalled(house) == expected
 
 
 async def test_one_check_that_finds_mariadb_ready_signals_all_orders_that_wait_for_it() -> None:
