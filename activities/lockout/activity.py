@@ -22,6 +22,7 @@ from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import INTACT, PROJECTS, REPORT, UNREADY, Lockout, LockoutPhase, Report, shortened
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind, Registry
+from workflows.keystone.membership import granted
 from workflows.lockout import contract, decide
 from workflows.lockout.contract import LeaseRef, Next
 from workflows.lockout.decide import Tenant, TenantOrder
@@ -162,9 +163,8 @@ async def _orders_of(
         if plane is None or meta.deletion_timestamp or gates.order_name(ref):
             continue
         conditions = (raw.get("status") or {}).get("conditions") or ()
-        orders.append(
-            TenantOrder(kind, ref, plane, meta, raw["spec"], tuple(map(Condition.model_validate, conditions)))
-        )
+        parsed = tuple(map(Condition.model_validate, conditions))
+        orders.append(TenantOrder(kind, ref, plane, meta, raw["spec"], parsed, had_role=bool(granted([raw]))))
     return orders
 
 

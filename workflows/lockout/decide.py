@@ -20,6 +20,7 @@ from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase, Re
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.references import Spec
+from workflows.keystone.membership import DUPLICATE_ROLE
 from workflows.reconcile.conditions import READY
 from workflows.reconcile.gates import ACCESS_REVOKED, Gate
 from workflows.reconcile.order import OrderRef
@@ -47,7 +48,10 @@ _MOST_PROJECTS = 300
 
 @dataclass(frozen=True)
 class TenantOrder:
-    """An order in the locked-out namespace that is not being deleted, with its plane and its conditions."""
+    """An order in the locked-out namespace that is not being deleted, with its plane and its conditions.
+
+    had_role  it is a KeystoneRoleAssignment whose status has the ids of a grant
+    """
 
     kind: OrderKind
     ref: OrderRef
@@ -55,6 +59,7 @@ class TenantOrder:
     meta: Meta
     spec: Spec
     conditions: tuple[Condition, ...]
+    had_role: bool
 
     @property
     def title(self) -> str:
@@ -81,6 +86,14 @@ class TenantOrder:
     @property
     def reports_lockout(self) -> bool:
         return any(condition.reason == ACCESS_REVOKED for condition in self.conditions)
+
+    @property
+    def lacks_consent(self) -> bool:
+        return any(condition.reason.endswith(_NOT_ALLOWED) for condition in self.own_conditions)
+
+    @property
+    def is_duplicate(self) -> bool:
+        return any(condition.reason == DUPLICATE_ROLE for condition in self.own_conditions)
 
     @property
     def own_conditions(self) -> list[Condition]:
@@ -185,8 +198,10 @@ def after_giving_back(
 def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datetime) -> Report:
     """Returns the report while the orders become Ready again. It has the earlier entries, and one for each order."""
     entries = [entry for entry in report.accesses if entry.what not in (WHOLE_ORDER, _ORDERS)]
-    left_disabled = {entry.order for entry in entries if entry.final}
-    orders = [_restored(lockout, order, left_disabled, _age(report, now)) for order in tenant.orders]
+    unusable = {entry.order for entry in entries if entry.final}
+    # The lockout has ended access that had outlasted the plane's consent, and no order can give it again.
+    unusable |= {order.title for order in tenant.orders if order.lacks_consent}
+    orders = [_restored(lockout, order, unusable, _age(report, now)) for order in tenant.orders]
     if tenant.unread:
         orders.append(_of_cluster(f"they replace their credentials once their cluster is reached: {tenant.unread}"))
     if _age(report, now) > RESTORED_SECONDS:
@@ -259,10 +274,10 @@ def _projects_without_child(lockout: Lockout, accesses: Sequence[Access]) -> lis
     ]
 
 
-def _restored(lockout: Lockout, order: TenantOrder, left_disabled: set[str], waited: float) -> Access:
+def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: float) -> Access:
     """Returns the report's entry for one order after an undo: done, still awaited, or given up with a cause.
 
-    left_disabled  the titles of the orders with a user, project or endpoint that the undo has not enabled
+    unusable  the titles of the orders that lack consent, or whose user, project or endpoint the undo has not enabled
     """
     entry = Access(order=order.title, what=WHOLE_ORDER)
     if order.complete:
@@ -271,12 +286,14 @@ def _restored(lockout: Lockout, order: TenantOrder, left_disabled: set[str], wai
         return entry.model_copy(update={"final": True, "message": obstacle})
     if order.reports_lockout or waited <= _SAME_FAULT_SECONDS:
         return entry.model_copy(update={"message": order.cause})
-    # The lockout has withdrawn a role that had outlasted the plane's consent, and the order cannot grant it again.
-    lacks_consent = any(condition.reason.endswith(_NOT_ALLOWED) for condition in order.own_conditions)
-    if lacks_consent or left_disabled & {order.title, *order.needs}:
+    if unusable & {order.title, *order.needs}:
         return entry.model_copy(update={"final": True, "message": order.cause})
     if order.fault_key in (lockout.unready or ()):
+        if order.had_role:  # an order keeps its role while it waits, but cannot grant it again
+            return entry.model_copy(update={"final": True, "message": order.cause})
         return entry.model_copy(update={"done": True, "message": f"It was not Ready before either. {order.cause}"})
+    if order.is_duplicate:
+        return entry.model_copy(update={"final": True, "message": f"Another order has its role now. {order.cause}"})
     return entry.model_copy(update={"message": order.cause})
 
 

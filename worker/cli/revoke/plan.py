@@ -101,7 +101,7 @@ async def plans(
         orders = tuple(order for of_kind in by_kind for order in of_kind)
         projects: tuple[Project, ...] = ()
         if request.disable_projects and not undo and orders:
-            projects = await read_projects(management, registry, plane_namespace, orders, planes)
+            projects = await read_projects(management, registry, plane_namespace, orders)
         all_plans.append(Plan(request, before, beside, orders, projects))
     if applying := [plan for plan in all_plans if plan.applies]:
         return applying

@@ -7,15 +7,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from activities.clients.errors import NotServed
-from activities.clients.kube.cluster import Cluster
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.neighbours import list_beside_planes
+from worker.cli.errors import complain
 from worker.cli.plane.names import place
 from workflows.access import projects
 from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
+from workflows.keystone.projects import imported_id
 from workflows.keystone.provision import adoption
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.observed import child_of
@@ -50,25 +52,13 @@ class Project(Model):
 
 
 async def read_projects(
-    management: Cluster,
-    registry: Registry,
-    plane_namespace: str,
-    orders: Sequence[OrderRef],
-    planes: Sequence[ControlPlane],
+    management: Cluster, registry: Registry, plane_namespace: str, orders: Sequence[OrderRef]
 ) -> tuple[Project, ...]:
-    """Returns the projects of these orders, whose children are in `plane_namespace`.
-
-    planes  all planes that the command has read, because several may share one Keystone
-    """
+    """Returns the projects of these orders, whose children are in `plane_namespace`."""
     used: list[tuple[OrderRef, Child]] = []
-    for namespace in sorted({plane_namespace, *(plane.namespace for plane in planes)}):
-        try:
-            listed = await management.list(KORC_PROJECT, namespace)
-        except NotServed:
-            return ()
-        for raw in listed["items"]:
-            child = child_of(KORC_PROJECT, raw)
-            used += [(order, child) for order in _orders_of(child, registry) if child.status.id]
+    for raw in await _list_projects(management, plane_namespace):
+        child = child_of(KORC_PROJECT, raw)
+        used += [(order, child) for order in _orders_of(child, registry) if _id_of(child)]
 
     labelled = {(order.kind, order.labelled_cluster, order.namespace, order.name) for order in orders}
     own, others = [], []
@@ -84,9 +74,9 @@ async def read_projects(
     found = []
     for order, child in own:
         title = f"{order.kind} {order.name}"
-        project_id = child.status.id
+        project_id = _id_of(child)
         if projects.is_made(child):
-            users = {place(other.namespace, other.cluster) for other, its in others if its.status.id == project_id}
+            users = {place(other.namespace, other.cluster) for other, its in others if _id_of(its) == project_id}
             name = adoption.name_of(child)
             locked_out = tuple(sorted(users - tenants))
             found.append(Project(order=title, name=name, id=project_id, made=True, also_locks_out=locked_out))
@@ -94,6 +84,23 @@ async def read_projects(
             name = str(child.status.resource.get("name") or project_id)
             found.append(Project(order=title, name=name, id=project_id, made=False))
     return tuple(found)
+
+
+async def _list_projects(management: Cluster, plane_namespace: str) -> list[Object]:
+    """Lists the Projects of all planes, or those of one plane for a person who may not read all namespaces."""
+    try:
+        return await list_beside_planes(management, KORC_PROJECT, plane_namespace)
+    except NotServed:
+        return []
+    except ClusterError as error:
+        if error.status != 403:
+            raise
+    complain("warning: orders of other planes may use the projects too; you may not list those of all namespaces")
+    return list((await management.list(KORC_PROJECT, plane_namespace))["items"])
+
+
+def _id_of(child: Child) -> str:
+    return child.status.id or imported_id(child)
 
 
 def _orders_of(child: Child, registry: Registry) -> Iterator[OrderRef]:

@@ -41,6 +41,7 @@ _OTHER_ROLES = (
     " them, and --disable-projects locks everybody out of the projects that the orders have made."
 )
 _OTHER_ROLES_ELSEWHERE = "Roles that no order has made still work on every project that is enabled."
+_SHARED_ROLES = "A group keeps or regains a role that another namespace has ordered too."
 _DELETIONS = "The tenant can delete its orders, and with them its data, until you remove its RoleBindings."
 
 
@@ -263,8 +264,11 @@ def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[Access]:
 def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
     """Returns a sentence for each sort of access that the lockout does not end."""
     disables_projects = all(plan.request.disable_projects for plan in planned)
-    enabled = [project.exemption for plan in planned for project in plan.projects if not project.made]
-    return (*enabled, _OTHER_ROLES_ELSEWHERE if disables_projects else _OTHER_ROLES, _TOKENS, _DELETIONS)
+    projects = [project for plan in planned for project in plan.projects]
+    disabled = {project.id for project in projects if project.made}  # the namespace may use them from another plane
+    enabled = [project.exemption for project in projects if project.id not in disabled]
+    other_roles = _OTHER_ROLES_ELSEWHERE if disables_projects else _OTHER_ROLES
+    return (*enabled, other_roles, _SHARED_ROLES, _TOKENS, _DELETIONS)
 
 
 def _show(result: Revoked, requests: Sequence[_Request], tenant: str, plane: str | None) -> None:
