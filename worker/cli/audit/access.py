@@ -39,7 +39,9 @@ def findings(
 
 
 def ordered_grants(children: Sequence[Owned]) -> set[Grant]:
-    return {_grant_of(owned) for owned in children if owned.child.kind == kinds.KORC_ROLE_ASSIGNMENT}
+    """Returns the grants that orders keep. The probe of a refused order has found a grant that no order has made."""
+    assignments = (owned for owned in children if owned.child.kind == kinds.KORC_ROLE_ASSIGNMENT)
+    return {_grant_of(owned) for owned in assignments if not owned.child.spec.get("import")}
 
 
 def users_of(some: Sequence[Owned], children: Sequence[Owned]) -> set[str]:
