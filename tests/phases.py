@@ -145,6 +145,7 @@ REST = (
             *_files("e2e/outages", "upgrade", "chart", "restore", "revoke", "prometheus", "taking_access"),
             *_ONE_OUTAGE_OF_EACH_SYSTEM,
             *_USING_RARE_RIGHTS,
+            "e2e/tenants/test_sharing.py::test_project_stays_for_an_order_of_another_plane",
             "e2e/lifecycle",
             "e2e/vhosts",
         ),

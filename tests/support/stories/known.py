@@ -17,6 +17,7 @@ from tests.support.stories.left_out import LeftOut
 from tests.support.stories.planes import EditedPlane
 from tests.support.stories.projects import Projects
 from tests.support.stories.services import Services
+from tests.support.stories.sharing import Sharing
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
@@ -28,6 +29,7 @@ KINDS: dict[type[Story], int] = {
     Services: 30,
     Tenants: 15,
     Groups: 10,
+    Sharing: 10,
     Vhosts: 40,
     Entries: 20,
     EditedPlane: 8,
