@@ -190,12 +190,14 @@ class Sharing(KeystoneStory):
 
     def grants(self) -> set[str]:
         """Only the first team is revoked."""
-        if self.is_granted() and self._second_team_has_assignment():
+        if self.is_granted() and self._second_team_has_grant():
             return {maker for maker in super().grants() if "-people-" not in maker}
         return super().grants()
 
-    def _second_team_has_assignment(self) -> bool:
-        return any(place[:2] == ("roleassignments", self.second.plane_ns) for place in self.admin.objects)
+    def _second_team_has_grant(self) -> bool:
+        """The Lease outlasts the assignment until the role is proved gone."""
+        kinds = {plural for plural, namespace, _ in self.admin.objects if namespace == self.second.plane_ns}
+        return bool(kinds & {"roleassignments", "leases"})
 
     async def nothing_is_left(self) -> None:
         if shared := self.keystone.rows.get(self.allowed):
