@@ -90,7 +90,7 @@ spec:
                 description:
                   description: >-
                     The project's description in Keystone. Without this field, the project keeps the description that
-                    it has. Not allowed with existing.
+                    it has. Not allowed with existing. A Keystone on MySQL or MariaDB cannot store an emoji.
                   type: string
                   minLength: 1
                   maxLength: 255

@@ -21,7 +21,7 @@ def describe_unstorable(spec: Mapping[str, Any]) -> str:
         return ""
     return (
         f"Keystone cannot store an emoji or another character above U+FFFF in MySQL or MariaDB. Remove it from"
-        f" {', '.join(fields)}. If the field is immutable, delete this order and create it again."
+        f" {', '.join(fields)}."
     )
 
 

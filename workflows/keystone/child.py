@@ -202,8 +202,15 @@ def blocked(
         children = [state.child for state in states if state.child is not None]
         if known_error := korc.classify_wait(plane, children):
             reason, message = known_error
-            return Decision(verdict=not_ready(type_, reason, message + note))
-    return Decision(verdict=not_ready(type_, reasons[blocker.phase], blocker.message + note), linger=is_waiting)
+            return Decision(verdict=not_ready(type_, reason, _with_note(message, note)))
+    message = _with_note(blocker.message, note)
+    return Decision(verdict=not_ready(type_, reasons[blocker.phase], message), linger=is_waiting)
+
+
+def _with_note(message: str, note: str) -> str:
+    if note and not message.endswith("."):  # the message ends with a quotation
+        message += "."
+    return message + note
 
 
 # -- writes -----------------------------------------------------------------------------------------------------------
