@@ -210,7 +210,9 @@ class WorkerSettings(ConnectionSettings):
     target_check_seconds: int = Field(
         600, ge=60, le=7200, description="how often a Ready order on a target cluster is checked without an event"
     )
-    database_connection_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new SQL login; 0 sets no limit")
+    database_connection_limit: int = Field(
+        0, ge=0, le=2**31 - 1, description="the most connections of each new SQL login; 0 sets no limit"
+    )
     vhost_connection_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new vhost; 0 sets no limit")
     vhost_queue_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new vhost; 0 sets no limit")
     service_account_token_file: Path = Field(

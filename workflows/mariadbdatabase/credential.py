@@ -40,6 +40,9 @@ nothing while it is down.
 REFRESH_PAUSE = timedelta(minutes=10)
 """The least time between two fetches for the annotation `REFRESH`. Each makes an SQL user that lasts for two days."""
 
+_LONGEST_NAME = 62
+"""External Secrets puts the ExternalSecret's name into that of its field manager, which has at most 128 bytes."""
+
 
 @dataclass(frozen=True)
 class ServerReport:
@@ -177,6 +180,11 @@ def _not_reported_ready(order: DatabaseOrder, body: Body, reason: str, state: Ch
             f" {meta['namespace']} describe externalsecret {meta['name']}); a database that was onboarded before there"
             f" were orders needs {ONBOARDING} once more"
         )
+        if len(order.ref.name) > _LONGEST_NAME and state.child and not state.child.status.refresh_time:
+            message = (
+                f"metadata.name has more than {_LONGEST_NAME} characters, which External Secrets may refuse. If this"
+                f" lasts, order the database under a shorter name. {message}"
+            )
     return replace(wait(reason, f"{message}."), linger=True)
 
 
@@ -219,7 +227,7 @@ def _check_access(order: DatabaseOrder, seen: Seen, dropped_user: str) -> Decisi
 def _describe_lost_mark(order: DatabaseOrder, key: str) -> str:
     return (
         "The schema has lost its mark, as after a DROP DATABASE. So deletionPolicy Delete would keep its data, and a"
-        " re-created order would not get it back. Mend that with the delivered login:"
+        " re-created order would not get it back. Run this with the delivered login, and resync the order:"
         f" {schema.marking(order.schema_name, key)}."
     )
 

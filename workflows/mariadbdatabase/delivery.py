@@ -35,6 +35,7 @@ OPEN_CONNECTIONS = (
     "Connections of the revoked logins may stay open, because OpenBao or the MariaDB has refused to close them. The"
     " worker's log has the cause. Ask the database's administrator to end them (SHOW PROCESSLIST, KILL)."
 )
+_CLOSED_CONNECTIONS = "Their connections are closed, except those to other servers of a replicated MariaDB."
 _OBJECTS_STAY = "Views, triggers, routines and events that the old logins have created stay, and go on working."
 
 
@@ -185,13 +186,13 @@ def skipped(provision: Verdict) -> Verdict:
 
 def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> LiveCredential:
     """Describes the delivered credential for `rotate`. Its generation is the Unix time at which it was fetched."""
-    caveat = _OBJECTS_STAY
+    connections = _CLOSED_CONNECTIONS
     if any(OPEN_CONNECTIONS in condition.get("message", "") for condition in status.get("conditions") or ()):
-        caveat = f"{OPEN_CONNECTIONS} {caveat}"
+        connections = OPEN_CONNECTIONS
     return LiveCredential(
         generation=_unix_time(status.get("credentialsRefreshedAt") or ""),
         revoked=_unix_time(status.get("credentialsRevokedUpTo") or ""),
-        caveat=caveat,
+        caveat=f"{connections} {_OBJECTS_STAY}",
     )
 
 

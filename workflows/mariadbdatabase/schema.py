@@ -68,6 +68,12 @@ def owning(schema: str, key: str, keystone_namespace: str) -> Role:
     return statement_role(keystone_namespace, _fail_if_foreign(schema, key))
 
 
+def present(schema: str, key: str, keystone_namespace: str) -> Role:
+    """Returns the role that fails with `TAKEN` if the schema is foreign or missing. It changes nothing."""
+    marked = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT='{key}'"
+    return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({marked})"))
+
+
 def clearing(schema: str, keystone_namespace: str) -> Role:
     """Returns the role that drops the schema if mariadb-operator has recreated it and it is still empty.
 

@@ -303,7 +303,7 @@ async def _revoke_all(ctx: DatabaseContext, guard: WriteGuard, session: Session)
 
 
 async def _ask_server(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> ServerReport:
-    """Checks the delivered user and the schema's mark. A check that fails reports no fault."""
+    """Checks the delivered user and the schema. A check that fails reports no fault."""
     if ctx.inputs.order.paused or not user:
         return ServerReport()
     dropped_user = ""
@@ -311,7 +311,7 @@ async def _ask_server(ctx: DatabaseContext, seen: Seen, session: Session, user: 
     try:
         if await _has_lost_access(ctx, seen, session, user):
             dropped_user = fingerprint(user)
-        lost_key = await _find_lost_key(ctx, session)
+        lost_key = await _keep_schema(ctx, session)
     except OpenBaoError as error:
         _log.info("the delivered user and its schema could not be checked: %s", error, extra=ctx.log)
     return ServerReport(dropped_user, lost_key)
@@ -326,14 +326,27 @@ async def _has_lost_access(ctx: DatabaseContext, seen: Seen, session: Session, u
     return not await session.run(ctx.checking_role_name, checking, _CHECK_SECONDS)
 
 
-async def _find_lost_key(ctx: DatabaseContext, session: Session) -> str:
-    """Returns the order's key if its schema has another comment, and otherwise an empty string."""
+async def _keep_schema(ctx: DatabaseContext, session: Session) -> str:
+    """Creates the schema again if it was dropped. Returns the order's key if the schema has another comment.
+
+    mariadb-operator would create it again too, but hours later and without the key.
+    """
     claim = await read_claim(ctx, manifests.claim(ctx.order))
     if claim is None or claim.holder != ctx.inputs.ref.workflow_id or not claim.key:
         return ""
-    owning = schema.owning(ctx.schema_name, claim.key, ctx.plane.keystone_namespace)
-    has_key = await session.run(ctx.checking_role_name, owning, _CHECK_SECONDS)
-    return "" if has_key else claim.key
+    marked = (ctx.schema_name, claim.key, ctx.plane.keystone_namespace)
+    if await session.run(ctx.checking_role_name, schema.present(*marked), _CHECK_SECONDS):
+        return ""
+    if not await session.run(ctx.checking_role_name, schema.owning(*marked), _CHECK_SECONDS):
+        return claim.key
+    if ctx.guard is None:
+        ctx.note_skipped_write()
+        return ""
+    await ctx.guard.check()
+    if not await session.run(ctx.order.claiming_role_name, schema.claiming(*marked)):
+        return claim.key
+    _log.warning("a dropped schema was created again, without its data", extra={**ctx.log, "schema": ctx.schema_name})
+    return ""
 
 
 def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:

@@ -113,8 +113,12 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
         dropped = await session.run(role_name, schema.clearing(name, leaving.namespace))
     if dropped and leaving.had_database:
         await free_name(ctx, session, leaving)
-    text = "schema dropped" if dropped else "a schema is left alone because it is not the order's"
-    _log.info(text, extra=_details(ctx))
+    if dropped:
+        _log.info("schema dropped", extra=_details(ctx))
+    elif leaving.had_database:
+        _log.warning("a schema keeps its data because it has lost the order's mark", extra=_details(ctx))
+    else:
+        _log.info("a schema is left alone because it is not the order's", extra=_details(ctx))
     return Fate.RELEASED
 
 

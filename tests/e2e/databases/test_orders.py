@@ -173,3 +173,8 @@ async def test_connection_that_does_not_allow_orders_is_reported_and_onboarding_
         await ground.onboard()
         await order.is_ready(120)
         assert await order.logs_in(await order.delivered())
+
+
+async def test_order_whose_name_is_too_long_for_external_secrets_names_that_cause(ground: Estate) -> None:
+    order = await ground.database(unique("long").ljust(63, "x"), policy="Delete").place()
+    await until(order.status, lambda status: "metadata.name has more than 62 characters" in str(status))

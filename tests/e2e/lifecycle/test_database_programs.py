@@ -71,7 +71,7 @@ async def test_end_of_access_closes_the_orders_connections_and_no_others(real_st
                 if end == "rotate":
                     await shell.run(f"c5c3-orders rotate --now {order.workflow_id}")
                 elif end == "revoke":
-                    await shell.run(revoke)
+                    assert "events in its database schemas" in await shell.run(revoke)
                 else:
                     if end == "Delete without the plane":
                         await real_stack.delete("management", "controlplanes.c5c3.io", ground.namespace, ground.name)
@@ -114,6 +114,17 @@ async def test_order_reports_the_mark_that_a_tenants_restore_has_lost_and_the_te
     await order.sql(await order.delivered(), re.search("ALTER DATABASE .*'", message)[0])
     await order.resync()
     assert "mark" not in condition(await order.is_ready(), "DatabaseReady")["message"]
+    await order.delete()
+    await order.gone()
+    await order.left_nothing()
+
+
+async def test_dropped_schema_is_created_again_with_its_mark(ground):
+    order = await ground.database(unique("dropped"), policy="Delete").place()
+    await order.settles()
+    await order.sql(await order.delivered(), f"DROP DATABASE {order.effective}")
+    await order.resync()
+    await order.sql(await order.delivered(), f"CREATE TABLE {order.effective}.t (a INT)")
     await order.delete()
     await order.gone()
     await order.left_nothing()

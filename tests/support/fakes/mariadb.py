@@ -142,6 +142,10 @@ class FakeMariaDB:
         if name in self.schemas and self.schemas[name].comment != comment:
             raise SqlError(_SEVERAL_ROWS)
 
+    def _fail_unless_present(self, by: str, name: str, comment: str) -> None:
+        if self.comments.get(name) != comment:
+            raise SqlError(_SEVERAL_ROWS)
+
     def _fail_if_full(self, by: str, name: str) -> None:
         if name in self.schemas and self.schemas[name].tables:
             raise SqlError(_SEVERAL_ROWS)
@@ -175,6 +179,7 @@ class FakeMariaDB:
 
 _STATEMENTS: Mapping[str, Callable[..., None]] = {
     r"^SET .*SCHEMA_NAME='(\w+)' AND SCHEMA_COMMENT<>'([\w-]+)'": FakeMariaDB._fail_if_not,
+    r"^SET .*SCHEMA_NAME='(\w+)' AND SCHEMA_COMMENT='([\w-]+)'": FakeMariaDB._fail_unless_present,
     r"^SET .*TABLE_SCHEMA='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_used,
     r"^SET .*SCHEMA_NAME='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_by_hand,
     r"^SET .*REPLACE\(Db.*?=[^']*'(\w+)'.*account_locked'\)\)( AND NOT EXISTS)?": FakeMariaDB._fail_with_users,

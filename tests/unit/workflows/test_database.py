@@ -233,7 +233,8 @@ def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
     assert claiming["creation_statements"] == [others, made, others]
     assert claiming["db_name"] == "keystone-openstack"
     drop = "SET STATEMENT lock_wait_timeout=1 FOR DROP DATABASE IF EXISTS `reports`"
-    for with_data, statements in ((True, [others, drop]), (False, [others, filled, drop])):
+    stop = users.stop_events("reports")
+    for with_data, statements in ((True, [others, stop, drop]), (False, [others, filled, stop, drop])):
         role = schema.dropping("reports", "u1", "openstack", with_data=with_data)
         assert role["creation_statements"] == statements
 

@@ -23,7 +23,7 @@ from worker.cli.plane.names import place
 from worker.cli.reach import Reach
 from worker.cli.revoke.plan import Plan, elsewhere, plans
 from worker.cli.revoke.projects import Project
-from workflows.api.kinds import LEASE
+from workflows.api.kinds import LEASE, MARIADB_DATABASE
 from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, LockoutPhase
 from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
@@ -42,6 +42,7 @@ _OTHER_ROLES = (
 )
 _OTHER_ROLES_ELSEWHERE = "Roles that no order has made still work on every project that is enabled."
 _SHARED_ROLES = "A group keeps or regains a role that another namespace has ordered too."
+_EVENTS = "The events in its database schemas go on running."
 _DELETIONS = "The tenant can delete its orders, and with them its data, until you remove its RoleBindings."
 
 
@@ -268,7 +269,9 @@ def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
     disabled = {project.id for project in projects if project.made}  # the namespace may use them from another plane
     enabled = [project.exemption for project in projects if project.id not in disabled]
     other_roles = _OTHER_ROLES_ELSEWHERE if disables_projects else _OTHER_ROLES
-    return (*enabled, other_roles, _SHARED_ROLES, _TOKENS, _DELETIONS)
+    has_database = any(order.kind == MARIADB_DATABASE.kind for plan in planned for order in plan.orders)
+    events = [_EVENTS] if has_database else []
+    return (*enabled, other_roles, _SHARED_ROLES, *events, _TOKENS, _DELETIONS)
 
 
 def _show(result: Revoked, requests: Sequence[_Request], tenant: str, plane: str | None) -> None:
