@@ -147,10 +147,14 @@ async def test_retained_vhost_goes_to_its_next_order_on_another_plane_without_th
         assert (await second.receive(), await opens(url)) == ("kept", False)
 
 
-@pytest.mark.parametrize("policy", ["Retain", "Delete"])
+SAME_HASH = {"Retain": ("shop-58402", "shop-158204"), "Delete": ("mall-54232", "mall-88019")}
+"""Each case has namespaces of its own, because the cases can run at the same time."""
+
+
+@pytest.mark.parametrize("policy", SAME_HASH)
 async def test_deleting_a_refused_order_with_the_same_hash_leaves_the_other_vhost_alone(bus, policy):
     owner, refused = bus.order("jobs"), bus.order("jobs", deletionPolicy=policy)
-    owner.namespace, refused.namespace = names = ("shop-58402", "shop-158204")
+    owner.namespace, refused.namespace = names = SAME_HASH[policy]
     assert owner.vhost == refused.vhost
     namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in names]
     await kube.apply(bus.stage.stack, "management", namespaces)
