@@ -222,7 +222,9 @@ class WorkerSettings(ConnectionSettings):
     # K-ORC and this process both work serially, so more activities would only wait, time out and restart. Waiting in
     # Temporal's queue is free, and that queue is fair between tenants.
     max_concurrent_activities: int = Field(16, ge=1, le=10_000, description="how many steps run at once")
-    max_concurrent_workflow_tasks: int = Field(50, ge=2, le=1000, description="how many workflow tasks run at once")
+    # A new worker replays every run that it gets, and the replays share one core. With many at once and little
+    # processor time, they all time out together and start again.
+    max_concurrent_workflow_tasks: int = Field(4, ge=2, le=1000, description="how many workflow tasks run at once")
     max_cached_workflows: int = Field(1000, ge=0, le=100_000, description="how many orders are kept in memory")
     graceful_shutdown_seconds: int = Field(
         30, gt=LONGEST_STEP_SECONDS, le=600, description="how long running steps may take to finish at a shutdown"

@@ -40,5 +40,8 @@ def programs_from(tree: Path) -> Iterator[None]:
 
 def _with_known_settings(argv: tuple[str, ...], settings: dict[str, str], tree: Path) -> Process:
     """A release that serves no planes refuses their settings."""
+    if tree != CHECKOUT and "worker" in argv:
+        # The page on rollbacks advises this for little processor time, and several stacks share the machine.
+        settings = {"C5C3_MAX_CONCURRENT_WORKFLOW_TASKS": "4", **settings}
     serves_planes = (tree / "workflows" / "controlplane").exists()
     return Process(argv, {key: value for key, value in settings.items() if serves_planes or "PLANES" not in key}, tree)
