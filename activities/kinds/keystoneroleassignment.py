@@ -19,6 +19,7 @@ from workflows.children.progress import Progress
 from workflows.children.removal import Removing
 from workflows.declaration.owners import namespace_label
 from workflows.declaration.references import name_at
+from workflows.keystone.ids import Grant
 from workflows.keystone.lookup import proof_kind
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.teardown.revocation import domain_of, revocations
@@ -77,7 +78,7 @@ async def assign_role(ctx: StepContext) -> Decision:
             raise ApplicationError(error.message, type=reasons.ERROR, non_retryable=True) from None
 
 
-async def _read_leases(ctx: StepContext, grant: claim.Grant | None, projection: Projection) -> None:
+async def _read_leases(ctx: StepContext, grant: Grant | None, projection: Projection) -> None:
     """Reads the Leases by which any order may have claimed the grant. `grant` is None while its ids are unknown."""
     if grant is None:
         return

@@ -81,8 +81,12 @@ def korc(
     finalizers: tuple[str, ...] | None = None,
     labels: dict[str, str] | None = None,
     annotations: dict[str, str] | None = None,
+    recorded: bool = True,
 ) -> Child:
-    """A K-ORC object at generation 3; `body` is what was applied. It has K-ORC's finalizer unless others are named."""
+    """A K-ORC object at generation 3; `body` is what was applied. It has K-ORC's finalizer unless others are named.
+
+    recorded  a managed child with its real name has its id in the annotation, unlike one of an earlier release
+    """
     body = body or {
         "kind": KORC_PROJECT,
         "metadata": {"name": "child", "namespace": "openstack", "labels": {}},
@@ -90,6 +94,10 @@ def korc(
     }
     if finalizers is None:
         finalizers = (f"openstack.k-orc.cloud/{body['kind'].kind.lower()}",)
+    resource = body["spec"].get("resource", {})
+    is_named = "url" in resource or not resource.get("name", "c5c3-new-").startswith("c5c3-new-")
+    if recorded and id_ and is_named:
+        annotations = {"c5c3.io/keystone-id": id_, **(annotations or {})}
     meta = {
         **body["metadata"],
         "uid": "0c7f6f0e-5d0b-4a53-8bd8-1a0e1a1b2c3d",

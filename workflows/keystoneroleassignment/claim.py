@@ -17,7 +17,7 @@ A Lease belongs to the order whose labels it has. They stay the same if the orde
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE_ASSIGNMENT, LEASE
@@ -25,6 +25,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
 from workflows.keystone import korc
 from workflows.keystone.child import detach, detach_without_login
+from workflows.keystone.ids import GRANT_IDS, Grant, reported_grant
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown import revocation
@@ -33,19 +34,7 @@ from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
 from workflows.reconcile.observed import Body, Seen, mention, reference, reference_to
 from workflows.reconcile.order import OrderRef
 
-_IDS = "c5c3.io/grant"
-"""Annotation of the Lease: the ids, for people."""
-
 _LEFT = "detached a role assignment: the grant is another order's, and stays"
-
-
-class Grant(NamedTuple):
-    """The Keystone ids of a role, of the user or group that has it, and of the project."""
-
-    role: str
-    actor: str
-    project: str
-    to_group: bool = False
 
 
 # -- the grant --------------------------------------------------------------------------------------------------------
@@ -53,15 +42,6 @@ class Grant(NamedTuple):
 
 def assignment_of(children: Manifests, seen: Seen) -> Child | None:
     return children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
-
-
-def reported_grant(assignment: Child) -> Grant | None:
-    """Returns the grant in the status of a RoleAssignment. K-ORC empties that after a failed attempt."""
-    ids = assignment.status.resource
-    actor = ids.get("userID") or ids.get("groupID")
-    if not (ids.get("roleID") and actor and ids.get("projectID")):
-        return None
-    return Grant(ids["roleID"], actor, ids["projectID"], to_group=bool(ids.get("groupID")))
 
 
 def resolved_grant(joined: list[Body], seen: Seen) -> Grant | None:
@@ -131,8 +111,8 @@ def taking(order: OrderRef, children: Manifests, grant: Grant, seen: Seen) -> tu
     spec = {"holderIdentity": order.workflow_id}
     live = seen.of(wanted)
     if live is None:
-        ids = f"role {grant.role} of {grant.actor} on project {grant.project}"
-        meta = {**wanted["metadata"], "labels": {**children.marks.labels, CLAIMS: GRANT}, "annotations": {_IDS: ids}}
+        labels = {**children.marks.labels, CLAIMS: GRANT}
+        meta = {**wanted["metadata"], "labels": labels, "annotations": {GRANT_IDS: str(grant)}}
         creation = write(Act.CREATE, {**wanted, "metadata": meta, "spec": spec})
         return (creation, write(Act.READ_BESIDE_PLANES, wanted)) if grant.to_group else (creation,)
     if live.spec.get("holderIdentity") != order.workflow_id:

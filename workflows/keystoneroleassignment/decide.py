@@ -24,9 +24,11 @@ from workflows.children.state import ChildState, Phase, applies, blocking, write
 from workflows.keystone import binding, korc, membership, projects
 from workflows.keystone.child import PROBING, blocked, decide_child
 from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS
+from workflows.keystone.ids import Grant, reported_grant
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.provision import adoption
+from workflows.keystone.resync import record
 from workflows.keystone.teardown.revocation import revocations
 from workflows.keystoneroleassignment import claim, existing, manifests, reasons
 from workflows.keystoneroleassignment.group import decide_group, group_key, imports_another
@@ -79,7 +81,7 @@ class Request:
     def joined(self) -> dict[str, Body]:
         return manifests.joined(self.children, self.member)
 
-    def grant(self, seen: Seen) -> claim.Grant | None:
+    def grant(self, seen: Seen) -> Grant | None:
         """Returns the grant of the existing children, or else the one to make. None while an id is unknown."""
         if claim.joined_now(self.children, seen):
             return claim.made_grant(self.children, seen)
@@ -169,6 +171,9 @@ def decide(request: Request, seen: Seen) -> Decision:
 
     decision = _decide_children(request, seen)
     if made is not None and (taking := claim.taking(request.order, children, made, seen)):
+        if live is not None and made.to_group and not has_lease:
+            # Another namespace's order may have had the Lease meanwhile, and have revoked the role.
+            taking = (*record.doubting(live), *taking)
         return replace(decision, writes=taking)  # the verdict stays, so an order from an earlier release stays Ready
     return decision
 
@@ -372,7 +377,7 @@ def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: See
         owner = order_named(order.kind, other.metadata.labels)
         if owner is None or owner.cluster != order.labelled_cluster or owner.name not in sharers:
             continue
-        if not other.deleting and not adoption.is_kept(other) and claim.reported_grant(other) == grant:
+        if not other.deleting and not adoption.is_kept(other) and reported_grant(other) == grant:
             return True
     return False
 

@@ -18,6 +18,7 @@ async def test_orders_are_served_unchanged_after_an_upgrade_and_after_a_rollback
             async with databases_in_use(real_stack, tmp_path):
                 await orders.change_to(CHECKOUT)
             await projects.check_served()
+            await orders.check_ids_are_recorded()
 
             await orders.resync_all()
             await orders.change_to(previous)

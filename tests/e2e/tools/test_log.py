@@ -24,6 +24,7 @@ async def test_each_effect_of_a_project_is_logged_once(real_stack: Stage, place:
         "finalizer set": 1,
         "child created Project": 2,  # the probe, and the one that is managed
         "identity claimed Lease": 1,
+        "child changed Project": 1,  # its id is recorded
         "child created Domain": 1,  # shows that Keystone answers before the deletion
         "child deleted Project": 2,
         "child deleted Domain": 1,

@@ -152,6 +152,17 @@ class Installation:
             is_accepted = await works(order, values)
             assert not is_accepted, order.workflow_id
 
+    async def check_ids_are_recorded(self) -> None:
+        """A restore needs the annotation on the children that an earlier release has made, too."""
+        names = {order.name for order in self.served}
+        for plural in ("projects", "users", "services", "endpoints"):
+            children = await kube.items(self.stage.stack, "management", f"{plural}.openstack.k-orc.cloud")
+            own = [live for live in children if names & set(live["metadata"].get("labels", {}).values())]
+            managed = [live for live in own if "resource" in live["spec"]]
+            assert managed
+            for live in managed:
+                assert live["metadata"]["annotations"]["c5c3.io/keystone-id"] == live["status"]["id"]
+
     async def resync_all(self) -> None:
         """Each run answers an update. Temporal lets no worker fail such a run, so it has to be replayable."""
         results = await asyncio.gather(*(order.resync() for order in self.orders))

@@ -73,9 +73,21 @@ async def test_second_order_for_a_grant_names_the_first_and_its_deletion_leaves_
 @story_test
 async def test_stored_order_takes_the_lease_and_stays_ready(story):
     await story.leases_are_missing()
-    before = (await story.find("one"), await assignment(story, "one"))
-    await story.turns(2)
-    assert (await story.find("one"), await assignment(story, "one"), await holders(story)) == (*before, ["one"])
+    order, before = await story.find("one"), await assignment(story, "one")
+    await story.turns(8)
+    assert (await story.find("one"), await holders(story)) == (order, ["one"])
+    after = await assignment(story, "one")  # it was annotated while Keystone was asked for the grant
+    assert (after["metadata"]["uid"], after["metadata"]["annotations"]) == (before["metadata"]["uid"], {})
+    assert (after["spec"], after["status"]) == (before["spec"], before["status"])
+
+
+@story_test
+async def test_order_that_takes_a_free_lease_reports_that_its_role_was_revoked_meanwhile(story):
+    await story.leases_are_missing()
+    (grant,) = story.keystone.list("RoleAssignment", (await assignment(story, "one"))["status"]["resource"])
+    del story.keystone.rows[grant]
+    await story.turns(8)
+    assert ((await reported(story, story.ref("one")))[0], story.granted()) == ("MissingInKeystone", [])
 
 
 @story_test

@@ -107,7 +107,7 @@ def test_tagged_project_that_korc_recreated_is_accepted_with_its_new_id() -> Non
 
 
 def test_foreign_project_that_korc_adopted_after_ours_vanished_is_left_alone() -> None:
-    theirs = tagged(AVAILABLE, SUCCESS, tag=None, id_="p-2")
+    theirs = tagged(AVAILABLE, SUCCESS, tag=None, recorded=False, id_="p-2")
     decision = decided(theirs, known="p-1")
     assert decision.verdict.reason == "ProjectCollision"
     for part in ("'billing'", "(p-1) is gone", "p-2", "never taken over"):
@@ -116,7 +116,7 @@ def test_foreign_project_that_korc_adopted_after_ours_vanished_is_left_alone() -
     assert decision.writes[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
     body = {**project_children.project(project_manifests(ORDER, PLANE), "billing")}
     body["spec"] = {**body["spec"], "managedOptions": {"onDelete": "detach"}}
-    assert acts(decided(korc(AVAILABLE, body=body, id_="p-2"), known="p-1")) == [(Act.DELETE, PROJECT)]
+    assert acts(decided(korc(AVAILABLE, body=body, id_="p-2", recorded=False), known="p-1")) == [(Act.DELETE, PROJECT)]
 
 
 def test_a_name_that_keystone_refuses_is_a_collision_once_the_probe_has_found_it() -> None:
@@ -155,7 +155,7 @@ def test_a_deletion_takes_only_the_resource_that_the_order_made() -> None:
     assert removed(tagged(AVAILABLE, id_="p-1"), known="p-1") == [(Act.DELETE, PROJECT)]
     assert removed(tagged(AVAILABLE, id_="p-2"), known="p-1") == [(Act.DELETE, PROJECT)], "it has the order's tag"
     assert removed(tagged(AVAILABLE, tag=None, id_="p-1"), known="p-1") == [(Act.DELETE, PROJECT)]
-    assert removed(tagged(AVAILABLE, tag=None, id_="p-2"), known="p-1") == [(Act.DETACH, PROJECT)]
+    assert removed(tagged(AVAILABLE, tag=None, recorded=False, id_="p-2"), known="p-1") == [(Act.DETACH, PROJECT)]
 
 
 @pytest.mark.parametrize("conditions", [(), stopped(CONFLICT), stopped("EOF")])
@@ -205,7 +205,7 @@ def test_service_whose_keystone_id_changed_is_a_collision_unless_adopt_is_set(an
     live, service = Live(), manifests.entry(Live().reg, CATALOG).service
     live.ids = {} if annotated else {KORC_SERVICE: "s-1"}
     marked: dict[str, str | None] = {KEYSTONE_ID: "s-1"} if annotated else {}
-    live.put(service, *DONE, id_="s-2", annotations=marked)
+    live.put(service, *DONE, id_="s-2", annotations=marked, recorded=False)
     decision = catalog_of(live)
     assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DETACH, *SERVICE)])
     assert decision.fields["catalog"]["serviceID"] == ("" if annotated else "s-1")

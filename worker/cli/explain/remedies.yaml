@@ -161,13 +161,13 @@
             each child. If K-ORC has reported nothing, check that its Deployment runs.
         ProjectFailed:
           meaning: >-
-            K-ORC has given up, the project was deleted, disabled or renamed in Keystone, or the id in the plane's
-            `allowedProjects` is not that of the project.
+            K-ORC has given up or has created a second project, the project was deleted, disabled or renamed in
+            Keystone, or the id in the plane's `allowedProjects` is not that of the project.
           who: platform
           help: >-
             Undo the change in Keystone that the message names, correct the plane's entry, or remove the cause that
             K-ORC quotes, and run `c5c3-orders resync {order}`. If the project was deleted, the tenant has to replace
-            the order: delete it and create it again.
+            the order: delete it and create it again. Choose between two projects by a command in the message.
         ProjectError: &error
           meaning: >-
             A request to Kubernetes has failed, a name cannot be used, or another object has the name of one of the

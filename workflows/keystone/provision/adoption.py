@@ -8,9 +8,10 @@ only the order's own resource:
 - A User or Service is created under an **interim name** with the order's uid, which no order may ask for. The child
   gets its real name once it has an id, and in the same write an annotation with that id.
 
-Children of the first release, and of CobaltCore, have neither tag nor annotation. They are compared with the id in the
-order's status, and a different id may be a foreign resource. An order with `adopt` accepts any resource of the name, so
-its children are named from the start. `workflows.keystone.legacy` handles the children that declare no name at all.
+Children of the first release, and of CobaltCore, have no tag. Until `workflows.keystone.ids` has annotated them, they
+are compared with the id in the order's status, and a different id may be a foreign resource. An order with `adopt`
+accepts any resource of the name, so its children are named from the start. `workflows.keystone.legacy` handles the
+children that declare no name at all.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ ENDPOINT_FIELDS = ("serviceRef", "interface", "url")
 """The fields by which K-ORC searches for an Endpoint."""
 
 KEYSTONE_ID = "c5c3.io/keystone-id"
-"""Annotation of a User or Service: the id in Keystone of the resource that got the child's name."""
+"""Annotation of a managed Project, User, Service or Endpoint: the id of its resource in Keystone."""
 
 INTERIM = "c5c3-new-"
 """The prefix of interim names. Code tests for the prefix alone, because a restore changes the uid that follows it."""
@@ -149,7 +150,7 @@ def _id_to_record(live: Child | None) -> str:
     if live is None:
         return ""
     if not is_interim(live) and KEYSTONE_ID not in live.metadata.annotations:
-        return ""  # the child was named from the start
+        return ""  # the child was named from the start, and gets the annotation by a patch
     return live.status.id or live.metadata.annotations.get(KEYSTONE_ID, "")
 
 
@@ -275,6 +276,8 @@ def reported_id(child: Child | None, wanted: Mapping[str, Any], ids: Ids) -> str
         return ""
     if not child.status.id or has_adopted_foreign(child, ids):
         return ids.get(child.kind, "")  # the previous id stays, because it identifies the order's own resource
+    if child.kind == KORC_PROJECT:
+        return child.metadata.annotations.get(KEYSTONE_ID) or child.status.id  # K-ORC may have replaced the project
     return child.status.id
 
 

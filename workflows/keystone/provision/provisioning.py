@@ -18,7 +18,7 @@ from dataclasses import replace
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE
 from workflows.children.state import ChildState, Phase, as_declared
-from workflows.keystone import korc, legacy, waking
+from workflows.keystone import ids, korc, legacy, waking
 from workflows.keystone.child import (
     abandon,
     awaits_deletion,
@@ -52,12 +52,17 @@ def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
         return _decide_new(order, probed, wanted, seen)
 
     wanted = legacy.keep_nameless(wanted, child, adopt=probed.adopt)
-    return (
+    not_own = (
         check_writable(child, wanted, probed.marks, seen)
         or _check_left_by_earlier_order(order, probed, child, seen)
         or legacy.check_shared(probed, child, seen)
         or _check_adopted_foreign(probed, child, seen)
-        or _check_refused_as_duplicate(probed, child, wanted, seen)
+        or _check_replaced_project(probed, child)
+    )
+    if not_own:
+        return not_own
+    state = (
+        _check_refused_as_duplicate(probed, child, wanted, seen)
         or _update_if_outdated(probed, child, wanted, seen)
         or _follow_retention(probed, child, wanted, seen)
         or _retry_if_stopped(probed, child, wanted, seen)
@@ -65,6 +70,7 @@ def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
         or updates.while_disabled(probed, child, wanted, seen)
         or _as_reported(probed, child, wanted, seen)
     )
+    return ids.with_id_recorded(state, child)
 
 
 def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | None:
@@ -222,6 +228,19 @@ def _check_adopted_foreign(probed: Probed, child: Child, seen: Seen) -> ChildSta
         f" Another one has the name in {probed.wording.where}: {child.status.id}. {probed.wording.remedy}"
     )
     return ChildState(phase=Phase.COLLISION, message=message, writes=(abandon(child, probed.child),))
+
+
+def _check_replaced_project(probed: Probed, child: Child) -> ChildState | None:
+    """Reports that K-ORC has created a second project. A person decides, because either may hold the team's data."""
+    if not ids.is_replaced_project(child):
+        return None
+    message = (
+        f"{probed.wording.subject} was {ids.recorded_id(child)}, but K-ORC has not found it and has created"
+        f" {child.status.id}. If the former still exists, the platform team returns to it: stop K-ORC and c5c3-orders,"
+        " and run `c5c3-orders after-restore`. To go on with the new project instead, it runs"
+        f" `{ids.command_to_record(child, child.status.id)}`. Neither deletes a project."
+    )
+    return ChildState(phase=Phase.FAILED, message=message)
 
 
 def _check_refused_as_duplicate(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:

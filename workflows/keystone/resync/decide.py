@@ -171,6 +171,8 @@ class Inquiry:
         if state.failing_since is not None:
             pauses.append(max(LEAST_PAUSE, _pause_after(asked_at - state.failing_since)))
         for child in self.subjects(seen):
+            if record.is_in_doubt(child) and not state.failure:
+                pauses.append(LEAST_PAUSE)
             finding = record.finding_of(child)
             if finding is None:
                 continue

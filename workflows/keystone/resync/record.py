@@ -22,11 +22,12 @@ from workflows.api.kinds import (
 from workflows.api.meta import Model
 from workflows.keystone import findings, korc
 from workflows.keystone.services.endpoints import region_of
-from workflows.reconcile.decision import Write, patch
+from workflows.reconcile.decision import Write, annotate, patch
 from workflows.reconcile.observed import reference_to
 
 FINDING = "c5c3.io/keystone-finding"
-"""Annotation of a child: its `RecordedFinding`, as JSON."""
+"""Annotation of a child: its `RecordedFinding`, as JSON, or `_IN_DOUBT` until Keystone has been asked."""
+_IN_DOUBT = "in doubt"
 
 _COMPARED = {
     KORC_DOMAIN: ("name",),
@@ -82,6 +83,15 @@ def recording(child: Child, finding: RecordedFinding | None) -> tuple[Write, ...
         return ()
     log = f"found in Keystone: {finding.reason}" if finding else "the finding in Keystone is gone"
     return (patch(reference_to(child), {"metadata": {"annotations": {FINDING: value}}}, log=log),)
+
+
+def doubting(child: Child) -> tuple[Write, ...]:
+    """Returns the write after which the order asks Keystone about the child, as it does at a resync."""
+    return () if has_finding(child) else (annotate(reference_to(child), FINDING, _IN_DOUBT),)
+
+
+def is_in_doubt(child: Child) -> bool:
+    return child.metadata.annotations.get(FINDING) == _IN_DOUBT
 
 
 def version_of(child: Child) -> str:

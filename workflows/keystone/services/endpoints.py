@@ -15,7 +15,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, foreign_or_deleting
-from workflows.keystone import korc, lookup
+from workflows.keystone import ids, korc, lookup
 from workflows.keystone.child import decide_child, unlatch
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.manifests import with_enabled
@@ -44,12 +44,13 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mappin
         return updates.check_before_write(probed, live, wanted, seen) or state
     if state.writes:
         return state
-    return (
+    state = (
         updates.if_vanished(probed, live, wanted, seen)
         or updates.while_disabled(probed, live, wanted, seen)
         or _if_reported_elsewhere(live, wanted, children, seen)
         or updates.without_probe(probed, seen, state)
     )
+    return ids.with_id_recorded(state, live)
 
 
 def check_in_place(wanted: Body, live: Child, children: Manifests, seen: Seen) -> ChildState | None:

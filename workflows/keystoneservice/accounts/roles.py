@@ -8,6 +8,7 @@ from workflows.api.orders.keystoneservice import Account
 from workflows.children.state import ChildState, Phase
 from workflows.keystone.binding import UNSERVED, decide_binding
 from workflows.keystone.child import decide_child
+from workflows.keystone.ids import with_grant_recorded
 from workflows.keystone.teardown.revocation import revocations
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.identity import resource_of
@@ -36,7 +37,7 @@ def decide_roles(order: ServiceOrder, account: Account, seen: Seen) -> list[Chil
             or _wait_for_revocations(assignment, marks, seen)
             or decide_child(assignment, marks, seen, {**user_and_project, "roleID": role_import})
         )
-        states += decide_binding(role_import, assignment, state, marks, seen)
+        states += decide_binding(role_import, assignment, with_grant_recorded(state), marks, seen)
     return states
 
 

@@ -396,7 +396,7 @@ def test_emptied_generation_annotation_rotates_the_password_exactly_once() -> No
     assert flip.writes[0].exact, "a nudge that came meanwhile must not be written over"
     body = flip.writes[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(2)[1]
-    assert body["metadata"]["annotations"] == {GENERATION: "2"}
+    assert body["metadata"]["annotations"] == {GENERATION: "2", "c5c3.io/keystone-id": USER_ID}
     assert flip.fields["account"]["passwordGeneration"] == 2
     assert flip.fields["account"]["lastPasswordRotation"] == "2026-11-30T11:59:00Z", "as old as its Secret"
     # Written, and not applied yet: the old one stays.
@@ -425,12 +425,12 @@ def test_wrong_generation_annotation_does_not_rotate_and_a_missing_one_is_writte
     put_user(live, mark=None)
     missing = decided(live)
     says(missing, "WaitingForServiceAccounts", (Act.APPLY, USER))
-    assert missing.writes[0].body["metadata"]["annotations"] == {GENERATION: "1"}
+    assert missing.writes[0].body["metadata"]["annotations"] == {GENERATION: "1", "c5c3.io/keystone-id": USER_ID}
     # Other writes keep the annotation's value, unless it is empty.
     older = manifests.user(live.reg, CREATED, 1, "7")
     older["spec"]["cloudCredentialsRef"] = {"secretName": "old", "cloudName": "admin"}
     live.put(older, *DONE, id_=USER_ID, resource={"appliedPasswordRef": secret(1)[1]})
-    assert decided(live).writes[0].body["metadata"]["annotations"] == {GENERATION: "7"}
+    assert decided(live).writes[0].body["metadata"]["annotations"] == {GENERATION: "7", "c5c3.io/keystone-id": USER_ID}
 
 
 def test_unparsable_password_reference_counts_as_generation_one() -> None:
@@ -732,6 +732,8 @@ def test_assignment_with_a_stale_id_is_deleted_and_recreated(
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     ids = {"userID": USER_ID, "projectID": "project-0", "roleID": "role-0"}
     live.put(body, *DONE, resource=ids)
+    says(decided(live, user), "AccountProvisioned", (Act.PATCH, ("RoleAssignment", assign)))
+    live.put(body, *DONE, resource=ids, annotations={"c5c3.io/grant": f"role role-0 of {USER_ID} on project project-0"})
     says(decided(live, user), "AccountProvisioned")
     live.put(body, *DONE, resource={**ids, field: "before"})
     decision = decided(live, user)

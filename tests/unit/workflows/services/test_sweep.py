@@ -171,7 +171,7 @@ def test_child_without_korcs_finalizer_is_deleted_only_after_korc_has_set_it_aga
 def test_child_that_points_at_a_foreign_resource_is_detached_first(deleting: bool) -> None:
     """Even if the child is already being deleted or lacks K-ORC's finalizer."""
     live, name = whole(), f"{P}project"
-    live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=(), recorded=False)
     seen = replace(live.seen, ids={KORC_PROJECT: "y"})
     found = decide_removal(sweep.ALL, manifests.marks(live.reg.ref, live.reg.uid), plane(), seen)
     assert next(write.act for write in found.writes if write.name == name) is Act.DETACH
