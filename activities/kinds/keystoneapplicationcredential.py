@@ -113,6 +113,8 @@ async def _access(
     if not member.project.project_name:
         message = "The KeystoneProject has no status.projectName yet."
         return not_ready(reasons.CREDENTIAL_READY, WAITING_FOR_PROJECT, message)
+    if not member.user.user_id:  # only a teardown gets here, after a restore without statuses
+        return not_ready(reasons.CREDENTIAL_READY, WAITING_FOR_USER, "The KeystoneUser has no status.userID yet.")
     suffix = f"{passwords.STEM}{member.user.password_generation or 1}"
     if not (password := await read_value(ctx, member.user_children, suffix, "password")):
         message = f"Secret {plane.namespace}/{member.user_children.name(suffix)} does not hold the user's password."
