@@ -29,6 +29,9 @@ _FILES = (
     Option(["-f", "--filename"], multiple=True, metavar="PATH", help="The orders in a file, a folder, or -."),
     Option(["-R", "--recursive"], is_flag=True, help="Also read the subfolders of -f."),
 )
+_OPERATOR_NAMESPACE = Option(
+    ["--operator-namespace"], metavar="NAME", help="The product's namespace. Default: c5c3-system."
+)
 _SELECTION = (
     Option(["-A", "--all-namespaces"], is_flag=True, help="Orders in all namespaces."),
     Option(["-l", "--selector"], multiple=True, metavar="LABELS", help="Only orders with these labels, as in kubectl."),
@@ -195,7 +198,7 @@ _FOR_PLATFORM_TEAMS = (
         "doctor",
         "Check the installation and suggest remedies. Read-only.\n\n-o wide also lists the checks that have passed.",
         [
-            Option(["--operator-namespace"], metavar="NAME", help="The product's namespace. Default: c5c3-system."),
+            _OPERATOR_NAMESPACE,
             Option(
                 ["--service-account"], metavar="NAME", default="", help="Its ServiceAccount. Default: c5c3-operator."
             ),
@@ -218,6 +221,17 @@ _FOR_PLATFORM_TEAMS = (
                 metavar="NAME",
                 help="A role that may be granted without an order, such as rating. Repeatable.",
             ),
+            output(),
+        ],
+    ),
+    Verb(
+        "after-restore",
+        "Prepare a restored cluster, so that K-ORC undoes no change in Keystone.\n\nRun it while K-ORC and c5c3-orders"
+        " are stopped. Every ordered user then gets a new password. The exit code is 1 if an object is not prepared.",
+        [
+            Option(["--dry-run"], is_flag=True, help="Show the result, and write nothing."),
+            Option(["--keep-passwords"], is_flag=True, help="Keep the restored passwords, which may be outdated."),
+            _OPERATOR_NAMESPACE,
             output(),
         ],
     ),

@@ -35,6 +35,7 @@ _FUNCTIONS = {
     "revoke": "revoke.revoke:run",
     "doctor": "doctor.doctor:run",
     "audit": "audit.audit:run",
+    "after-restore": "restore.restore:run",
 }
 """Each command's module in this package, and its function. `names` serves tab completion."""
 _SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_namespace")

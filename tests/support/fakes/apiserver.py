@@ -112,6 +112,9 @@ class FakeApiServer(Cluster):
         if "dryRun" in query:
             _check_mutable(live, changed)
             return changed
+        if method == "PATCH" and (entries := (body.get("metadata") or {}).get("managedFields")):
+            self._owned[place] = {(each["manager"], each["operation"]): _paths(each["fieldsV1"]) for each in entries}
+            return self._store(place, changed, (manager, "Update"), owners_changed=True)
         return self._store(place, changed, (manager, "Update"))
 
     async def watch(
@@ -159,13 +162,13 @@ class FakeApiServer(Cluster):
             place, {**made, "apiVersion": kind.api_version, "kind": kind.kind, "metadata": meta}, manager
         )
 
-    def _store(self, place: Place, body: Object, manager: tuple[str, str]) -> Object:
+    def _store(self, place: Place, body: Object, manager: tuple[str, str], *, owners_changed: bool = False) -> Object:
         """Stores the object. An unchanged object keeps its version."""
         live = self.objects.get(place)
         _check_mutable(live or {}, body)
         before, after = _leaves(live or {}), _leaves(body)
         changed = {path for path, value in after.items() if before.get(path, _leaves) != value}
-        if live is not None and not changed and before.keys() <= after.keys():
+        if live is not None and not changed and before.keys() <= after.keys() and not owners_changed:
             return live
         owned = self._owned.setdefault(place, {})
         for paths in owned.values():
@@ -357,3 +360,8 @@ def _fields(owned: Mapping[tuple[str, str], set[Path]]) -> list[Object]:
                 at = at.setdefault(f'v:"{key}"' if above == "finalizers" else f"f:{key}", {})
         made.append({"manager": manager, "operation": operation, "fieldsV1": fields})
     return made
+
+
+def _paths(fields: Object) -> set[Path]:
+    """The fields in one entry of `metadata.managedFields`."""
+    return {tuple(key[2:].strip('"') for key in path) for path, _ in _walk(fields)}

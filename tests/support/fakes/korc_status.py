@@ -166,7 +166,7 @@ class KorcStatus:
     async def _apply(self, name: str, body: Object, sub: str | None = None) -> Object:
         return await self.cluster._request(
             "PATCH", self.kind, self.namespace, name, sub=sub, body=body,
-            query={"fieldManager": f"{self.finalizer}controller", "force": "true"},
+            query={"fieldManager": f"{self.finalizer}controller/{sub or 'finalizer'}", "force": "true"},
             content_type=_APPLY,
         )  # fmt: skip
 

@@ -74,14 +74,6 @@ class Groups(KeystoneStory):
     def is_renamed(self) -> bool:
         return bool(self.keystone.list("Group", {"name": RENAMED["name"], "domainID": self.corp}))
 
-    def lacks_group_id(self, *, in_backup: bool = False) -> bool:
-        """True if the first order has an assignment, and its import of the group has no id, as after a restore."""
-        objects = [live for _, live in self._saved] if in_backup else self.admin.objects.values()
-        by_name = {live["metadata"]["name"]: live for live in objects}
-        start = prefix(self.ref("one"))
-        status = by_name.get(f"{start}group", {}).get("status") or {}
-        return f"{start}assignment" in by_name and not status.get("id")
-
     # -- events -----------------------------------------------------------------------------------------------------
 
     @event("the second order names {}", *SPELLINGS, weight=2)
@@ -98,6 +90,7 @@ class Groups(KeystoneStory):
         live = await self.find("one")
         if live and any(saved["metadata"]["uid"] == live["metadata"]["uid"] for _, saved in self._saved):
             await self.lose_and_restore([self.ref("one")], status=status == "with")
+            await self.after_restore()
 
     @event("the first order's import of the {} is deleted", "group", "domain")
     async def import_is_deleted(self, suffix: str) -> None:

@@ -36,6 +36,51 @@ KINDS: dict[type[Story], int] = {
 }
 """The number of stories per kind in CI. `make test` plays fewer, and `make prove` more."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
+    "a restore from before a password's rotation": (
+        Tenants,
+        V2_6,
+        """
+        the user gets a new generation; a minute passes
+        the user is lost and restored with status
+        """,
+    ),
+    "a restored login with a former password": (
+        Tenants,
+        V2_6,
+        """
+        the user gets a new generation; a minute passes
+        K-ORC restarts
+        the credential is lost and restored without status
+        """,
+    ),
+    "a restore while the namespace is revoked": (
+        Groups,
+        V2_6,
+        """
+        the namespace is revoked; a minute passes
+        nothing happens; a minute passes
+        what is missing is restored from the backup
+        """,
+    ),
+    "a restored Project that is deleted by hand": (
+        Projects,
+        V2_6,
+        """
+        the order 'one' is placed; a minute passes
+        a backup is made
+        the order 'one' is deleted; a minute passes
+        what is missing is restored from the backup; a minute passes
+        somebody deletes the K-ORC Project of 'one'; a minute passes
+        """,
+    ),
+    "a restore without statuses after a group's rename": (
+        Groups,
+        V2_6,
+        """
+        the administrator renames the group
+        the first order is lost and restored without status
+        """,
+    ),
     "a revocation after an outage has interrupted the creation of an endpoint": (
         Entries,
         V2_6,

@@ -56,20 +56,6 @@ def _successor_lacks_finalizer(story: Any) -> bool:
     )
 
 
-def _has_restored_finalizer(story: Any) -> bool:
-    """True if a restore has set K-ORC's finalizer on a User or Project that manages its resource."""
-    return any(
-        entry["manager"] == "velero" and "openstack.k-orc.cloud/" in str(entry)
-        for live in story.admin.objects.values()
-        if live["kind"] in ("User", "Project") and "resource" in live["spec"]
-        for entry in live["metadata"]["managedFields"]
-    )
-
-
-def _has_renamed_group(story: Any) -> bool:
-    return story.kind.kind == "KeystoneRoleAssignment" and story.is_renamed()
-
-
 LATE_404 = LeftOut(
     "test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletion",
     event="a gateway answers 404 in Keystone's place",
@@ -95,23 +81,6 @@ DELETED_BEFORE_FINALIZER = LeftOut(
     event="the order '(one|two)' is deleted",
     when=_successor_lacks_finalizer,
 )
-RESTORED_CHILD_DELETED = LeftOut(
-    "test_order_can_be_deleted_after_its_restored_child_was_deleted_by_hand",
-    event="somebody deletes the K-ORC ",
-    when=_has_restored_finalizer,
-)
-_RENAMED = "test_role_ends_although_its_group_was_renamed_and_a_restore_has_lost_the_statuses"
-RESTORED_AFTER_RENAME = LeftOut(
-    _RENAMED, event="the first order is lost and restored without status", when=_has_renamed_group
-)
-RESTORED_WITHOUT_ID_AFTER_RENAME = LeftOut(
-    _RENAMED,
-    event="the first order is lost and restored with status",
-    when=lambda story: _has_renamed_group(story) and story.lacks_group_id(in_backup=True),
-)
-RENAMED_DURING_RESTORE = LeftOut(
-    _RENAMED, event="the administrator renames the group", when=lambda story: story.lacks_group_id()
-)
 REMADE_BY_KORC = LeftOut("test_user_that_korc_3_has_made_again_ends_with_its_order")
 DROPPED_BY_NAME = LeftOut("test_foreign_schema_stays_although_the_database_of_its_name_is_deleted_by_hand")
 GRANTED_BY_NAME = LeftOut("test_order_does_not_open_a_schema_that_has_replaced_its_own")
@@ -122,16 +91,10 @@ DISABLED_DURING_WRITE = LeftOut(
     when=lambda story: story.user_is_being_written(),
 )
 UNNOTICED_CHANGE = LeftOut("test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync")
-RESTORED_PASSWORD = LeftOut("test_order_with_a_restored_password_is_ready_only_if_that_works")
-RESTORED_LOGIN = LeftOut("test_korc_sends_no_former_password_after_a_restore")
+RESTORED_WITHOUT_COMMAND = LeftOut("test_disabled_user_stays_disabled_although_korc_starts_right_after_a_restore")
 LATER_CREDENTIAL = LeftOut("test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order")
 FINALIZER_REMOVED = LeftOut("test_role_ends_with_an_order_whose_finalizer_is_removed_by_hand")
 RESTRICTED_ADMIN = LeftOut("test_revoked_credential_stays_dead_although_the_admin_could_not_delete_it")
-RESTORED_WHILE_REVOKED = LeftOut(
-    "test_restore_gives_a_revoked_namespace_no_access",
-    event="the user is lost and restored",
-    when=lambda story: story.revocations.requested,
-)
 RESTRICTED_AFTER_404 = LeftOut("test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404")
 STATE_NOT_REPORTED = LeftOut("test_undo_enables_a_user_whose_state_korc_has_reported_late")
 

@@ -84,13 +84,6 @@ class Projects(Story):
         self.allowed = ""
         await self.world.assign("")
 
-    @event("what is missing is restored from the backup")
-    async def backup_is_restored(self) -> None:
-        """K-ORC makes the project match a restored child, before the product can read it."""
-        self.tagged.clear()
-        self.promised.clear()
-        await super().backup_is_restored()
-
     # -- Keystone's administrator, and others -----------------------------------------------------------------------
 
     @event("somebody creates the project in Keystone")

@@ -27,6 +27,8 @@ from tests.support.stories.real import RealServer
 from tests.support.stories.resyncs import Resyncs
 from tests.support.stories.revocations import Revocations
 from tests.support.world import REGISTRATIONS, World
+from worker.cli.restore.inventory import Inventory
+from worker.cli.restore.restore import prepare
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.keystone.provision.adoption import INTERIM
@@ -296,17 +298,28 @@ class Story:
 
     @event("what is missing is restored from the backup")
     async def backup_is_restored(self) -> None:
-        """Without status, uid and owners (Velero, pkg/restore/restore.go)."""
+        if await self.restore_missing():
+            await self.after_restore()
+
+    async def after_restore(self, **options: bool):
+        """Runs the command `after-restore`, unless the story plays a restore without it."""
+        if left_out.RESTORED_WITHOUT_COMMAND in self.left_out:
+            return await prepare(self.admin, await Inventory.read(self.admin), **options)
+        return None
+
+    async def restore_missing(self) -> bool:
+        """Without status, uid and owners (Velero, pkg/restore/restore.go). Returns False if nothing is missing."""
+        restored = False
         for kind, saved in self._saved:
             meta = {key: value for key, value in saved["metadata"].items() if key in _RESTORED}
             if await self.admin.get(kind, meta["namespace"], meta["name"]) is None:
                 body, query = {**saved, "metadata": meta}, {"fieldManager": "velero"}
                 await self.admin._request("POST", kind, meta["namespace"], body=body, query=query)
-                if left_out.RESTORED_WHILE_REVOKED in self.left_out:
-                    self.revocations.ended = False  # until the lockout has finished once more
+                restored = True
+        return restored
 
     async def lose_and_restore(self, refs: Sequence[OrderRef], *, status: bool) -> None:
-        """The orders and their children vanish without a teardown, and return as they were saved."""
+        """The orders and their children vanish without a teardown, and return as saved. `after_restore` is not run."""
         for kind in self._served:
             for meta in [
                 live["metadata"] for live in (await self.admin.list(kind))["items"] if _belongs_to(live, refs)
@@ -314,7 +327,7 @@ class Story:
                 await self.admin.patch(kind, meta["namespace"], meta["name"], {"metadata": {"finalizers": None}})
                 await self.admin.delete(kind, meta["namespace"], meta["name"], meta["uid"])
         everything, self._saved = self._saved, [each for each in self._saved if _belongs_to(each[1], refs)]
-        await self.backup_is_restored()
+        await self.restore_missing()
         for kind, saved in self._saved:
             if status and "status" in saved:
                 meta = saved["metadata"]

@@ -35,7 +35,6 @@ class Tenants(KeystoneStory):
 
     abandoned  orders whose finalizer was removed by hand, until they are served again
     changed    a test has changed a login in Keystone by hand. No event sets it
-    outdated   a backup has brought back a password that had been replaced
     forgotten  ids of the application credentials that a restore has taken from their order
     """
 
@@ -46,7 +45,6 @@ class Tenants(KeystoneStory):
         self.delivered: dict[tuple[OrderRef, str], dict[str, str]] = {}
         self.abandoned: set[OrderRef] = set()
         self.changed = False
-        self.outdated = False
         self.forgotten: set[str] = set()
         self.keystone.lockout_after = 5
 
@@ -64,13 +62,6 @@ class Tenants(KeystoneStory):
         await self.turns(14)
         assert ready(await self.world.live(self.part("one", "credential")))
         await self.backup_is_made()
-
-    @event("what is missing is restored from the backup")
-    async def backup_is_restored(self) -> None:
-        before = set(self.admin.objects)
-        await super().backup_is_restored()
-        if any(kind == "secrets" and "password-v" in name for kind, _, name in self.admin.objects.keys() - before):
-            self.outdated = True
 
     async def others_act(self) -> None:
         await super().others_act()
@@ -155,6 +146,7 @@ class Tenants(KeystoneStory):
         if saved and await self.world.find(ref) is not None:
             self.forgotten |= set(self.keystone.list("ApplicationCredential", {}))
             await self.lose_and_restore([ref], status=status == "with")
+            await self.after_restore()
 
     @event("the user is lost and restored {} status", "with", "without")
     async def user_is_restored(self, status: str) -> None:
@@ -162,6 +154,7 @@ class Tenants(KeystoneStory):
         live = await self.world.find(ref)
         if live and any(saved["metadata"]["uid"] == live["metadata"]["uid"] for _, saved in self._saved):
             await self.lose_and_restore([ref], status=status == "with")
+            await self.after_restore()
 
     # -- Keystone and its administrator -----------------------------------------------------------------------------
 
@@ -209,7 +202,7 @@ class Tenants(KeystoneStory):
         assert "glance" not in self.keystone.names("User"), "a tenant has a reserved user"
         for id_ in self.disabled & self.keystone.rows.keys():
             assert not self.keystone.rows[id_].fields["enabled"], "a user that was disabled is enabled again"
-        if not (self.changed or self._excuses(self.outdated or self.forgotten, left_out.RESTORED_LOGIN)):
+        if not self.changed:
             users = self.keystone.rows.keys() & +self.keystone.wrong_passwords
             assert all(self.keystone.rows[each].maker == INSTALLATION for each in users), "a former password was sent"
         for ref in self.all_refs():
@@ -250,10 +243,8 @@ class Tenants(KeystoneStory):
             live, auth = await self.world.find(ref), await self.auth(ref)
             served = live and ready(live) and "deletionTimestamp" not in live["metadata"]
             is_disabled = ref.name.startswith("one-") and self.disabled & self.keystone.rows.keys()
-            excused = (
-                self.changed
-                or self._excuses(is_disabled and not self.resyncs.is_complete, left_out.UNNOTICED_CHANGE)
-                or self._excuses(self.outdated, left_out.RESTORED_PASSWORD)
+            excused = self.changed or self._excuses(
+                is_disabled and not self.resyncs.is_complete, left_out.UNNOTICED_CHANGE
             )
             if served and REGISTRY[ref.kind].delivers and not excused:
                 assert auth, f"{ref.name!r} is Ready without a credential"

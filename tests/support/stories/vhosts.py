@@ -158,6 +158,7 @@ class Vhosts(Story):
         if saved and await self.find("one") is not None:
             self.clients.clear()
             await self.lose_and_restore([self.one], status=status == "with")
+            await self.after_restore()
 
     async def delete_order(self, ref, how: str = "Background") -> None:
         self.clients = set() if ref == self.one else self.clients

@@ -14,7 +14,6 @@ from tests.support.stories.databases import Databases
 from tests.support.stories.groups import Groups
 from tests.support.stories.known import Limit, play_limit
 from tests.support.stories.planes import EditedPlane
-from tests.support.stories.projects import Projects
 from tests.support.stories.services import Services
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
@@ -51,7 +50,7 @@ def test_children_that_are_restored_without_their_order_are_removed() -> None:
         a backup is made; a minute passes
         what is missing is restored from the backup
         """
-    play_limit(left_out.RESTORED_WITHOUT_ORDER, Services, lines, fails_with="is left: .*imager")
+    play_limit(left_out.RESTORED_WITHOUT_ORDER, Services, lines, fails_with="is left: .*users one-")
 
 
 @pytest.mark.xfail(
@@ -147,25 +146,6 @@ def test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync() -> No
     play_limit(left_out.UNNOTICED_CHANGE, Tenants, lines, fails_with="is Ready, and its credential is refused")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A backup from before a password's rotation is restored")
-def test_order_with_a_restored_password_is_ready_only_if_that_works() -> None:
-    lines = """
-        the user gets a new generation; a minute passes
-        the user is lost and restored with status
-        """
-    play_limit(left_out.RESTORED_PASSWORD, Tenants, lines, fails_with="'one-user' is Ready, and its credential is ref")
-
-
-@pytest.mark.xfail(strict=True, raises=Limit, reason="K-ORC's restored login has a password that was replaced")
-def test_korc_sends_no_former_password_after_a_restore() -> None:
-    lines = """
-        the user gets a new generation; a minute passes
-        K-ORC restarts
-        the credential is lost and restored without status
-        """
-    play_limit(left_out.RESTORED_LOGIN, Tenants, lines, fails_with="a former password was sent")
-
-
 @pytest.mark.xfail(
     strict=True, raises=Limit, reason="A backup from before an application credential's rotation is restored"
 )
@@ -195,30 +175,6 @@ def test_revoked_credential_stays_dead_although_the_admin_could_not_delete_it() 
     play_limit(left_out.RESTRICTED_ADMIN, EditedPlane, lines, fails_with="works again: ApplicationCredential")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A backup is restored while a namespace is revoked")
-def test_restore_gives_a_revoked_namespace_no_access() -> None:
-    lines = """
-        the namespace is revoked; a minute passes
-        nothing happens; a minute passes
-        what is missing is restored from the backup
-        """
-    play_limit(left_out.RESTORED_WHILE_REVOKED, Groups, lines, fails_with="has finished, and this works: RoleAssign")
-
-
-@pytest.mark.xfail(
-    strict=True, raises=Limit, reason="A restored K-ORC object that manages a resource is deleted by hand"
-)
-def test_order_can_be_deleted_after_its_restored_child_was_deleted_by_hand() -> None:
-    lines = """
-        the order 'one' is placed; a minute passes
-        a backup is made
-        the order 'one' is deleted; a minute passes
-        what is missing is restored from the backup; a minute passes
-        somebody deletes the K-ORC Project of 'one'; a minute passes
-        """
-    play_limit(left_out.RESTORED_CHILD_DELETED, Projects, lines, fails_with="'one' stays: .*velero has set")
-
-
 @pytest.mark.xfail(
     strict=True, raises=Limit, reason="K-ORC does not report a resource's state in time for a revocation"
 )
@@ -241,10 +197,10 @@ def test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404() -> N
     play_limit(left_out.RESTRICTED_AFTER_404, EditedPlane, lines, fails_with="the lockout does not finish.*got 403")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A renamed group's order is restored without the statuses")
-def test_role_ends_although_its_group_was_renamed_and_a_restore_has_lost_the_statuses() -> None:
+@pytest.mark.xfail(strict=True, raises=Limit, reason="K-ORC starts on a restored backup without `after-restore`")
+def test_disabled_user_stays_disabled_although_korc_starts_right_after_a_restore() -> None:
     lines = """
-        the administrator renames the group
-        the first order is lost and restored without status
+        the administrator disables the user
+        the user is lost and restored with status
         """
-    play_limit(left_out.RESTORED_AFTER_RENAME, Groups, lines, fails_with="a role outlives its order")
+    play_limit(left_out.RESTORED_WITHOUT_COMMAND, Tenants, lines, fails_with="disabled is enabled again")

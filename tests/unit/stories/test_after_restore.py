@@ -1,0 +1,184 @@
+"""`after-restore` between a restore and K-ORC's start, against the fakes. tests/prove/test_restore.py has K-ORC."""
+
+from copy import deepcopy
+from unittest import mock
+
+import pytest
+
+from activities.clients.errors import ClusterError, Conflict
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import reported, roles_of, story_test
+from tests.support.tenants import prefix
+from worker.cli.errors import NotDone
+from worker.cli.restore.report import Changes
+from workflows.api.kinds import KORC_PROJECT, KORC_USER
+
+ID = "c5c3.io/keystone-id"
+either_backup = pytest.mark.parametrize("status", [True, False], ids=["with status", "without status"])
+
+
+def row(story, kind, name):
+    return story.keystone.rows[story.keystone.id_of(kind, name)]
+
+
+def child(story, part):
+    return ({"user": KORC_USER, "project": KORC_PROJECT}[part], story.plane, prefix(story.part("one", part)) + part)
+
+
+async def with_service(story):
+    await story.service_is_placed()
+    await story.turns(14)
+    await story.backup_is_made()
+
+
+@either_backup
+@story_test
+async def test_korc_undoes_no_change_that_is_younger_than_the_backup(story, status):
+    await with_service(story)
+    await story.user_is_disabled()
+    row(story, "Project", "one-project").fields.update(name="renamed", tags=["gold"], enabled=False)
+    (grant,) = story.keystone.list("RoleAssignment", {"userID": story.keystone.id_of("User", "billing")})
+    del story.keystone.rows[grant]
+    before = {id_: deepcopy(each.fields) for id_, each in story.keystone.rows.items()}
+    await story.lose_and_restore(story.all_refs(), status=status)
+    report = await story.after_restore()
+    await story.turns(20)
+    assert (report.without_id, report.unfinished) == ([], [])
+    assert {id_: each.fields for id_, each in story.keystone.rows.items()} == before
+
+
+@either_backup
+@story_test
+async def test_team_that_was_deleted_after_the_backup_is_not_created_again(story, status):
+    await story.delete("one")
+    await story.rests()
+    await story.lose_and_restore(story.all_refs(), status=status)
+    await story.after_restore()
+    await story.turns(20)
+    assert story.made_for_orders() == {}
+    await story.delete("one")
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@either_backup
+@story_test
+async def test_dry_run_writes_nothing_and_a_second_run_has_nothing_to_do(story, status):
+    await with_service(story)
+    await story.lose_and_restore(story.all_refs(), status=status)
+    before = dict(story.admin.objects)
+    planned = await story.after_restore(dry_run=True)
+    assert story.admin.objects == before
+    assert (await story.after_restore()).changes == planned.changes != Changes()
+    assert (await story.after_restore()).changes == Changes()
+    assert all(live.get("spec") == before[place].get("spec") for place, live in story.admin.objects.items())
+
+
+@story_test
+async def test_cluster_that_was_never_restored_only_gets_new_passwords(story):
+    await with_service(story)
+    assert (await story.after_restore()).changes == Changes(passwords=2, logins=1)
+    await story.rests()
+    assert all([ready(await story.world.live(ref)) for ref in (*story.refs("one"), story.service)])
+    await story.holds_in_the_end()
+
+
+@story_test
+async def test_kept_password_is_not_replaced(story):
+    before = row(story, "User", "one-user").secret
+    await story.lose_and_restore(story.all_refs(), status=False)
+    await story.after_restore(keep_passwords=True)
+    await story.rests()
+    assert row(story, "User", "one-user").secret == before
+    assert all([ready(await story.world.live(ref)) for ref in story.refs("one")])
+
+
+@story_test
+async def test_update_that_was_unfinished_at_the_backup_is_repeated_without_enabling_the_project(story):
+    await story.edit(story.part("one", "project"), description="new")
+    await story.admin.patch(*child(story, "project"), {"spec": {"resource": {"description": "new"}}})
+    await story.backup_is_made()
+    project = row(story, "Project", "one-project")
+    project.fields["enabled"] = False
+    await story.lose_and_restore(story.all_refs(), status=True)
+    await story.after_restore()
+    await story.turns(20)
+    assert (project.fields["description"], project.fields["enabled"]) == ("new", False)
+
+
+@either_backup
+@story_test
+async def test_backup_of_a_revoked_namespace_disables_a_user_that_was_enabled_since(story, status):
+    await story.is_revoked()
+    await story.turns(20)
+    await story.backup_is_made()
+    row(story, "User", "one-user").fields["enabled"] = True
+    await story.lose_and_restore(story.all_refs(), status=status)
+    await story.after_restore()
+    assert (await story.after_restore()).changes == Changes()
+    await story.turns(4)
+    assert row(story, "User", "one-user").fields["enabled"] is False
+
+
+@story_test
+async def test_children_that_are_restored_without_finalizers_still_delete_their_resources(story):
+    await story.lose_and_restore(story.all_refs(), status=False)
+    await story.admin.patch(*child(story, "user"), {"metadata": {"finalizers": None}})
+    await story.user_is_disabled()
+    await story.after_restore(keep_passwords=True)
+    await story.delete("one")
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@story_test
+async def test_stored_project_gets_its_id_without_waking_korc(story):
+    before = await story.admin.patch(*child(story, "project"), {"metadata": {"annotations": {ID: None}}})
+    await story.turns(1)
+    meta = (await story.admin.get(*child(story, "project")))["metadata"]
+    assert (meta["annotations"][ID], meta["generation"]) == (before["status"]["id"], before["metadata"]["generation"])
+
+
+@pytest.mark.parametrize("remedy", ["return", "accept"])
+@story_test
+async def test_replaced_project_is_reported_with_both_ids_until_a_person_chooses(story, remedy):
+    ref, former = story.part("one", "project"), story.keystone.id_of("Project", "one-project")
+    story.keystone.rows[former].fields["name"] = "renamed"
+    await story.lose_and_restore(story.all_refs(), status=False)
+    await story.turns(20)
+    new = story.keystone.id_of("Project", "one-project")
+    reason, message = await reported(story, ref)
+    assert (reason, former in message, new in message) == ("ProjectFailed", True, True)
+    assert not ready(await story.world.live(story.part("one", "credential")))
+
+    if remedy == "return":
+        assert len((await story.after_restore()).replaced) == 1
+    else:
+        await story.admin.patch(*child(story, "project"), {"metadata": {"annotations": {ID: new}}})
+    await story.rests()
+    chosen = former if remedy == "return" else new
+    for part in ("project", "role"):
+        live = await story.world.live(story.part("one", part))
+        assert (ready(live), live["status"]["projectID"]) == (True, chosen)
+    assert {former, new} <= story.keystone.rows.keys()
+    assert "member" in roles_of(story, "one-user")
+
+
+@story_test
+async def test_refused_writes_are_listed_and_a_missing_right_ends_the_command(story):
+    with mock.patch.object(story.admin, "patch", side_effect=Conflict("patching", 409, "Conflict", "it has changed")):
+        assert len((await story.after_restore()).failed) == 2
+    forbidden = ClusterError("patching", 403, "Forbidden", "no right")
+    with mock.patch.object(story.admin, "patch", side_effect=forbidden), pytest.raises(NotDone, match="no right"):
+        await story.after_restore()
+
+
+@story_test
+async def test_credential_is_deleted_although_its_restored_user_has_no_status_yet(story):
+    await story.lose_and_restore(story.all_refs(), status=False)
+    await story.after_restore(keep_passwords=True)
+    await story.part_is_deleted("user")
+    await story.part_is_deleted("credential")
+    await story.turns(20)
+    assert await story.world.find(story.part("one", "credential")) is None
+    assert story.keystone.list("ApplicationCredential", {}) == []

@@ -1,0 +1,1 @@
+"""`c5c3-orders after-restore`."""

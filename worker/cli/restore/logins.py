@@ -1,0 +1,39 @@
+"""Decides on the restored passwords. Keystone may have newer ones, and nothing in the cluster shows that."""
+
+from __future__ import annotations
+
+from activities.clients.kube.cluster import Object
+from worker.cli.restore.inventory import order_of
+from workflows.api.child import Child
+from workflows.api.kinds import KEYSTONE_SERVICE, KORC_USER, SECRET
+from workflows.children.manifests import REQUESTED, requested
+from workflows.keystone import korc
+from workflows.keystone.provision import adoption
+from workflows.logins import passwords
+
+
+def requesting_password(user: Child) -> Object | None:
+    """Returns the patch that requests a User's next password, as `rotate` does. None for any other child."""
+    order = order_of(user)
+    if user.kind != KORC_USER or order is None or user.deleting:
+        return None
+    if not adoption.is_managed(user) or adoption.is_interim(user):
+        return None
+    if order.kind == KEYSTONE_SERVICE.kind:
+        request = {passwords.GENERATION: ""}
+    else:
+        request = {REQUESTED: str(max(passwords.generation_of(user) + 1, requested(user)))}
+    if request.items() <= user.metadata.annotations.items():
+        return None
+    return {"metadata": {"annotations": request}}
+
+
+def withdrawing_login(secret: Child) -> Object | None:
+    """Returns the patch that takes a user's login from K-ORC, until the order writes it again. None for other children.
+
+    K-ORC would create revoked application credentials again, or repeat an old password until the user is locked out.
+    """
+    is_login = secret.kind == SECRET and secret.metadata.name.endswith(korc.USERS_LOGIN)
+    if not is_login or order_of(secret) is None or korc.CLOUDS_YAML not in secret.data:
+        return None
+    return {"data": {korc.CLOUDS_YAML: None}}

@@ -1,0 +1,144 @@
+"""The result of `after-restore`, its text, and the progress display."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from itertools import count
+
+from rich.console import Console
+from rich.progress import MofNCompleteColumn, Progress
+
+from worker.cli import show
+from worker.cli.errors import complain
+from worker.cli.restore.inventory import order_of
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_ENDPOINT
+from workflows.api.meta import Model
+from workflows.keystone import ids, korc
+from workflows.keystone.provision import adoption
+from workflows.reconcile.observed import mention, reference_to
+
+_OBJECTS_PER_LINE = 500
+
+
+class Changes(Model):
+    """The number of objects that have needed each repair."""
+
+    statuses: int = 0
+    finalizers: int = 0
+    passwords: int = 0
+    logins: int = 0
+
+
+class Entry(Model):
+    """A child that needs a person's attention. `order` is empty for a plane's own object."""
+
+    order: str
+    child: str
+    message: str = ""
+    command: str = ""
+
+
+class Report(Model):
+    """The result of the command.
+
+    replaced    projects that K-ORC had replaced, because it was started before the command
+    unfinished  children with which K-ORC goes on
+    without_id  children whose id a person has to record
+    failed      children on which the API server has refused a write
+    """
+
+    dry_run: bool
+    objects: int
+    changes: Changes
+    replaced: list[Entry]
+    unfinished: list[Entry]
+    without_id: list[Entry]
+    failed: list[Entry]
+
+
+def entry(child: Child, message: str = "", command: str = "") -> Entry:
+    order = order_of(child)
+    named = mention(reference_to(child))
+    return Entry(order=order.workflow_id if order else "", child=named, message=message, command=command)
+
+
+def replaced(project: Child) -> Entry:
+    return entry(project, f"returns to project {ids.recorded_id(project)}, and leaves project {project.status.id}")
+
+
+def without_id(child: Child) -> Entry:
+    declared = korc.declared_resource(child)
+    resource = f"the {child.kind.kind.lower()} that was named {adoption.name_of(child)!r}"
+    if child.kind == KORC_ENDPOINT:
+        resource = f"the {declared['interface']} endpoint that had the URL {declared['url']!r}"
+    return entry(child, resource, ids.command_to_record(child, "<ID>"))
+
+
+@contextmanager
+def progress(total: int) -> Iterator[Callable[[], None]]:
+    """Yields the function that counts one finished object. Stderr gets a bar, or occasional lines in a log."""
+    if sys.stderr.isatty():
+        columns = (*Progress.get_default_columns(), MofNCompleteColumn())
+        with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+            yield partial(bar.advance, bar.add_task("objects", total=total))
+        return
+    numbers = count(1)
+
+    def advance() -> None:
+        done = next(numbers)
+        if done % _OBJECTS_PER_LINE == 0:
+            complain(f"{done} of {total} objects")
+
+    yield advance
+
+
+def print_text(report: Report) -> None:
+    out = show.console()
+    changes = report.changes
+    out.print(f"Checked {report.objects} objects. {'Would change' if report.dry_run else 'Changed'}:")
+    out.print(f"{changes.statuses:>7}  statuses, so that K-ORC sends nothing to Keystone")
+    out.print(f"{changes.finalizers:>7}  objects' finalizers, so that K-ORC can remove them")
+    out.print(f"{changes.passwords:>7}  users, to request their next password")
+    out.print(f"{changes.logins:>7}  logins of K-ORC, which stay empty until their orders have checked them")
+    _print_entries(
+        out,
+        "K-ORC had replaced these projects. Each project that is left keeps its roles, so delete it once it is unused:",
+        report.replaced,
+    )
+    _print_entries(
+        out,
+        "The backup does not show that these were finished. K-ORC will create them, or grant their roles:",
+        report.unfinished,
+    )
+    _print_entries(
+        out,
+        "The backup has no Keystone id for these. Look each up in Keystone, where it may have been renamed. If it is"
+        f" gone and should stay so, use the id {korc.NO_ID}. Without an id, K-ORC resets or creates the resource:",
+        report.without_id,
+    )
+    _print_entries(out, "These could not be written. Check that K-ORC and the restore have stopped:", report.failed)
+    out.print()
+    show.paragraph(out, _next_step(report))
+
+
+def _print_entries(out: Console, title: str, entries: Sequence[Entry]) -> None:
+    if not entries:
+        return
+    out.print()
+    show.paragraph(out, title)
+    for each in entries:
+        out.print(" ", show.styled(f"{each.order or each.child}: {each.message or each.child}"))
+        if each.command:
+            out.print("   ", show.styled(each.command))
+
+
+def _next_step(report: Report) -> str:
+    if report.without_id or report.failed:
+        return "Then run this command again, before you start K-ORC."
+    if report.dry_run:
+        return "This was a dry run, so nothing was written."
+    return "Now start K-ORC and c5c3-orders, and then run `c5c3-orders audit --resync`."

@@ -1,0 +1,117 @@
+"""`c5c3-orders after-restore`: prepares restored children, so that K-ORC's start changes nothing in Keystone.
+
+It uses only the management cluster, and changes no spec. Each write follows from what a child still lacks, so a second
+run finishes an interrupted one.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from functools import partial
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from worker.checks import renewal
+from worker.cli import show
+from worker.cli.doctor.check import in_batches
+from worker.cli.errors import NotDone, complain
+from worker.cli.reach import Reach
+from worker.cli.restore import finalizers, logins, report, statuses
+from worker.cli.restore.inventory import Inventory
+from workflows.api.child import Child
+from workflows.keystone import ids
+from workflows.reconcile.naming import WATCHER_LEASE
+from workflows.reconcile.observed import child_of
+
+Repairs = list[tuple[str, Callable[[Child], Object | None]]]
+"""The functions that return a child's patches, in their order. Each has the field of the report that counts it."""
+
+_KEPT_PASSWORDS = (
+    "warning: Keystone refuses a delivered password that was replaced after the backup, and its order still reads"
+    " Ready. Run `c5c3-orders rotate` for each such user and service."
+)
+
+
+async def run(reach: Reach, *, dry_run: bool, keep_passwords: bool, output: str) -> int:
+    cluster = (await reach.clusters()).management
+    await _check_stopped(cluster, reach.settings.operator_namespace, dry_run=dry_run)
+    inventory = await Inventory.read(cluster)
+    if not inventory.children:
+        raise NotDone("this cluster has no K-ORC objects of orders or planes. Restore the planes' namespaces first")
+    if keep_passwords:
+        complain(_KEPT_PASSWORDS)
+
+    result = await prepare(cluster, inventory, dry_run=dry_run, keep_passwords=keep_passwords)
+    if output in show.DATA:
+        show.data(result, output)
+    else:
+        report.print_text(result)
+    return 1 if result.without_id or result.failed else 0
+
+
+async def _check_stopped(cluster: Cluster, namespace: str, *, dry_run: bool) -> None:
+    holder, is_running = await renewal(cluster, namespace, WATCHER_LEASE)
+    if not is_running:
+        return
+    message = (
+        f"c5c3-orders is running: {holder} renews the Lease {namespace}/{WATCHER_LEASE}."
+        " Scale the Deployments of c5c3-orders and of K-ORC to zero first"
+    )
+    if not dry_run:
+        raise NotDone(message)
+    complain(f"warning: {message}")
+
+
+async def prepare(
+    cluster: Cluster, inventory: Inventory, *, dry_run: bool = False, keep_passwords: bool = False
+) -> report.Report:
+    """Repairs every child. A refused write is reported, and does not stop the others."""
+    repairs: Repairs = [
+        ("logins", logins.withdrawing_login),
+        ("statuses", partial(statuses.restoring, inventory=inventory)),
+        ("finalizers", finalizers.adding_lost),
+        ("finalizers", finalizers.handing_over),
+    ]
+    if not keep_passwords:
+        repairs.append(("passwords", logins.requesting_password))
+    children = inventory.children
+    counts: Counter[str] = Counter()
+    failed = []
+
+    async def repair(child: Child) -> None:
+        try:
+            counts.update(await _repair(cluster, child, repairs, dry_run=dry_run))
+        except ClusterError as error:
+            if error.status not in (400, 404, 409, 422):  # any other error would recur for each child
+                raise NotDone(f"{error}. Run the command again before you start K-ORC") from None
+            failed.append(report.entry(child, str(error)))
+        advance()
+
+    with report.progress(len(children)) as advance:
+        await in_batches(map(repair, children))
+    return report.Report(
+        dry_run=dry_run,
+        objects=len(children),
+        changes=report.Changes(**counts),
+        replaced=[report.replaced(child) for child in children if ids.is_replaced_project(child)],
+        unfinished=[report.entry(child) for child in children if statuses.is_unfinished(child, inventory)],
+        without_id=[report.without_id(child) for child in children if statuses.lacks_id(child, inventory)],
+        failed=failed,
+    )
+
+
+async def _repair(cluster: Cluster, child: Child, repairs: Repairs, *, dry_run: bool) -> set[str]:
+    """Writes the child's patches, and returns the names of the repairs that it needed."""
+    needed = set()
+    for name, decide in repairs:
+        change = decide(child)
+        if change is None:
+            continue
+        needed.add(name)
+        meta = child.metadata
+        body = {**change, "metadata": {**change.get("metadata", {}), "resourceVersion": meta.resource_version}}
+        sub = "status" if "status" in change else None
+        patched = await cluster.patch(child.kind, meta.namespace, meta.name, body, sub=sub, dry_run=dry_run)
+        child = child_of(child.kind, patched)
+    return needed

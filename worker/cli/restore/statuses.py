@@ -1,0 +1,163 @@
+"""Decides on the status that a restored child gets, so that K-ORC has nothing to send to Keystone.
+
+K-ORC skips an object whose `Progressing` is False at its current generation. A restore resets the generation to 1, so
+even a restored status needs new conditions. Each result is a merge patch. An apply under K-ORC's field manager would
+not do, because K-ORC's next apply would then drop the id.
+"""
+
+from __future__ import annotations
+
+from activities.clients.kube.cluster import Object
+from worker.cli.restore.inventory import Inventory, order_of
+from workflows.access import disabling
+from workflows.api import kinds
+from workflows.api.child import Child
+from workflows.api.meta import find
+from workflows.keystone import ids, korc, lookup
+from workflows.keystone.provision import adoption
+from workflows.logins import passwords
+from workflows.reconcile.ownership import includes
+from workflows.reconcile.times import rfc3339
+
+_UPDATED = (*adoption.BY_NAME, kinds.KORC_ENDPOINT)
+"""The kinds whose resource K-ORC makes match the spec."""
+_GRANTED = (kinds.KORC_ROLE, kinds.KORC_KEYSTONE_GROUP, kinds.KORC_PROJECT)
+"""The kinds that a RoleAssignment can import by a name. A new search would miss a resource that was renamed."""
+_REPORTED_FIELDS = ("name", "type", "interface", "url", "description", "tags")
+
+_RESTORED = "Restored from a backup, and not read from Keystone since"
+_INTERRUPTED = "a backup was taken before K-ORC had finished an update"
+
+
+def restoring(child: Child, inventory: Inventory) -> Object | None:
+    """Returns the patch of the child's status, or None if the status stays as it is."""
+    if not _is_in_use(child):
+        return None
+    if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
+        status = _of_assignment(child, inventory)
+    elif not inventory.id_of(child):
+        return None
+    elif _is_updated(child) and not ids.has_interim_name(child):
+        status = _of_managed(child, inventory)
+    elif child.kind in _GRANTED and korc.import_filter(child):
+        status = _of_import(child, inventory)
+    else:
+        return None
+    return {"status": status} if status else None
+
+
+def lacks_id(child: Child, inventory: Inventory) -> bool:
+    """True if K-ORC would search for the child's resource by its name or URL, and create one if there is none."""
+    if not _is_in_use(child) or not _is_updated(child):
+        return False
+    return not ids.has_interim_name(child) and not inventory.id_of(child)
+
+
+def is_unfinished(child: Child, inventory: Inventory) -> bool:
+    """True if the backup does not show that the child's user, service or grant was finished. K-ORC goes on with it."""
+    if not _is_in_use(child) or not adoption.is_managed(child):
+        return False
+    if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
+        return inventory.grant_of(child) is None and not korc.up_to_date(child)
+    return ids.has_interim_name(child)
+
+
+def _is_in_use(child: Child) -> bool:
+    """True for an order's child that is no probe and is not being deleted. A plane's imports just search again."""
+    return order_of(child) is not None and not child.deleting and not child.metadata.name.endswith(lookup.PROBE)
+
+
+def _is_updated(child: Child) -> bool:
+    return child.kind in _UPDATED and adoption.is_managed(child)
+
+
+def _of_assignment(assignment: Child, inventory: Inventory) -> Object | None:
+    grant = inventory.grant_of(assignment)
+    if grant is None or (korc.idle(assignment) and grant == ids.reported_grant(assignment)):
+        return None
+    actor = "groupID" if grant.to_group else "userID"
+    resource = {"roleID": grant.role, actor: grant.actor, "projectID": grant.project}
+    return {"resource": resource, "conditions": _conditions(assignment)}
+
+
+def _of_import(child: Child, inventory: Inventory) -> Object | None:
+    if korc.idle(child) or not _had_succeeded(child):
+        return None
+    resource = child.status.resource or {"name": korc.import_filter(child).get("name")}
+    return {"id": inventory.id_of(child), "resource": resource, "conditions": _conditions(child)}
+
+
+def _of_managed(child: Child, inventory: Inventory) -> Object | None:
+    id_ = inventory.id_of(child)
+    declared = _as_declared(child, inventory)
+    is_skipped = korc.idle(child) and child.status.id == id_
+    if is_skipped and child.metadata.generation > 1:
+        return None  # K-ORC has written this status in this cluster
+    if _has_to_be_disabled(child):
+        return _for_korc_to_disable(child, id_)
+    if not child.status.conditions:
+        return {"id": id_, "resource": declared, "conditions": _conditions(child)}
+
+    if _had_succeeded(child) and _reports(child, declared):
+        return None if is_skipped else {"id": id_, "conditions": _conditions(child)}
+    if is_skipped and korc.terminal_error(child) is not None:
+        return None
+    # The child is latched, so its order reads Keystone before it lets K-ORC repeat the update.
+    return {"id": id_, "conditions": _conditions(child, korc.INVALID_CONFIGURATION, _INTERRUPTED)}
+
+
+def _has_to_be_disabled(child: Child) -> bool:
+    """True if a lockout has disabled the child, or if a person has and K-ORC had yet to send that."""
+    if not adoption.declares_disabled(child):
+        return False
+    return disabling.recorded(child) is not None or child.status.resource.get("enabled") is True
+
+
+def _for_korc_to_disable(child: Child, id_: str) -> Object | None:
+    """Returns a status without conditions, because the resource may have been enabled since the backup."""
+    resource: Object = {}
+    if child.status.resource.get("enabled") is False:
+        resource["enabled"] = None  # a lockout would take it for Keystone's answer
+    password = korc.declared_resource(child).get("passwordRef")
+    if password and not passwords.applied_password(child):
+        resource["appliedPasswordRef"] = password
+    if child.status.id == id_ and not resource and not child.status.conditions:
+        return None
+    return {"id": id_, "resource": resource, "conditions": None}
+
+
+def _as_declared(child: Child, inventory: Inventory) -> Object:
+    """Returns the `status.resource` of a child whose resource matches its spec."""
+    declared = korc.declared_resource(child)
+    resource = {field: declared[field] for field in _REPORTED_FIELDS if declared.get(field)}
+    resource["enabled"] = not adoption.declares_disabled(child)
+    if "passwordRef" in declared:
+        resource["appliedPasswordRef"] = declared["passwordRef"]
+    service = inventory.referred(child, kinds.KORC_SERVICE)
+    if service is not None and inventory.id_of(service):
+        resource["serviceID"] = inventory.id_of(service)
+    return resource
+
+
+def _reports(child: Child, declared: Object) -> bool:
+    """True if the child's status has these values. Tags are left out, because an order only copies them."""
+    return includes(child.status.resource, {field: value for field, value in declared.items() if field != "tags"})
+
+
+def _had_succeeded(child: Child) -> bool:
+    """False if the status shows that K-ORC was at work or had failed."""
+    if not child.status.conditions:
+        return True
+    progressing = find(child.status.conditions, "Progressing")
+    return progressing is not None and progressing.reason == "Success"
+
+
+def _conditions(child: Child, reason: str = "Success", message: str = _RESTORED) -> list[Object]:
+    """Returns the conditions of an Available child on which K-ORC has stopped for this reason."""
+    meta = child.metadata
+    assert meta.creation_timestamp is not None
+    both = {"observedGeneration": meta.generation, "lastTransitionTime": rfc3339(meta.creation_timestamp)}
+    return [
+        {"type": "Available", "status": "True", "reason": "Success", "message": _RESTORED, **both},
+        {"type": "Progressing", "status": "False", "reason": reason, "message": message, **both},
+    ]
