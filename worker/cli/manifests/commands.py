@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 import click
@@ -13,6 +15,12 @@ from worker.cli import arguments, verbs
 _LONGEST_PROJECT_NAME = 64
 """Keystone's limit, which also holds for the name of a domain."""
 _LONGEST_DESCRIPTION = 255
+_LONGEST_SERVICE_NAME = _LONGEST_PROJECT_NAME - len("service-")
+_LONGEST_URL = 225
+_LONGEST_MOUNT_PATH = 900
+"""This leaves room for an order's folder and file in `secret.caFile`."""
+_URL = re.compile(r"https?://([\w.-]+|\[[0-9A-Fa-f:.]+\])(:(?P<port>[0-9]+))?([/?]\S*)?")
+_PLACEHOLDER = re.compile(r"\$\((project_id|tenant_id|user_id|public_endpoint)\)s")
 
 
 def _items(text: str) -> list[str]:
@@ -42,6 +50,53 @@ def _keystone_name(text: str) -> str:
     if not name or len(name) > _LONGEST_PROJECT_NAME or "," in name:
         raise click.BadParameter(f"it must have 1 to {_LONGEST_PROJECT_NAME} characters, and no comma.")
     return name
+
+
+def _service_name(text: str) -> str:
+    if len(text) > _LONGEST_SERVICE_NAME:
+        raise click.BadParameter(f"it has over {_LONGEST_SERVICE_NAME} characters, too many for the project's name.")
+    return arguments.object_name(text)
+
+
+def _service_type(text: str) -> str:
+    if text == "identity":
+        raise click.BadParameter("identity is Keystone's own entry in the catalog, which cannot be ordered.")
+    return arguments.object_name(text)
+
+
+def _endpoint_url(text: str) -> str:
+    """Validates a URL for the catalog. No message repeats it, because it may contain a password."""
+    # OpenStack's installation guides write %(project_id)s. Keystone reads both forms, and the CRD admits only this one.
+    url = text.strip().replace("%(", "$(")
+    parts = _URL.fullmatch(url)
+    if parts is None or not url.isprintable():
+        raise click.BadParameter("write http[s]://HOST[:PORT][/PATH], without blanks and without a login.")
+    if len(url) > _LONGEST_URL:
+        raise click.BadParameter(f"it has more than {_LONGEST_URL} characters, which is Keystone's limit.")
+    if parts["port"] and not 1 <= int(parts["port"]) <= 65535:
+        raise click.BadParameter("its port is not from 1 to 65535.")
+    rest = _PLACEHOLDER.sub("", url)
+    if "%" in rest or "$(" in rest:
+        raise click.BadParameter(
+            "Keystone cannot expand it. Remove escapes such as %20, and use only the placeholders $(project_id)s,"
+            " $(tenant_id)s, $(user_id)s and $(public_endpoint)s."
+        )
+    return url
+
+
+def _mount_path(text: str) -> PurePosixPath:
+    if not text.startswith("/") or not text.isprintable() or len(text) > _LONGEST_MOUNT_PATH:
+        raise click.BadParameter(f"it must be an absolute path of at most {_LONGEST_MOUNT_PATH} printable characters.")
+    if "$" in text:
+        raise click.BadParameter("it has a $, which oslo.config would read as the beginning of a variable.")
+    return PurePosixPath(text)
+
+
+_PLANE_AND_NAMESPACE = (
+    Option(["--plane"], type=_plane, required=True, metavar="NAMESPACE/NAME", help="The ControlPlane."),
+    Option(["-n", "--namespace"], type=arguments.object_name, metavar="NAME", help="Of the orders. Default: NAME."),
+    Option(["--with-namespace"], is_flag=True, help="Print the Namespace too."),
+)
 
 
 @click.command(
@@ -88,9 +143,7 @@ def new() -> None:
     "team",
     params=[
         Argument(["name"], type=arguments.object_name),
-        Option(["--plane"], type=_plane, required=True, metavar="NAMESPACE/NAME", help="The ControlPlane."),
-        Option(["-n", "--namespace"], type=arguments.object_name, metavar="NAME", help="Of the orders. Default: NAME."),
-        Option(["--with-namespace"], is_flag=True, help="Print the Namespace too."),
+        *_PLANE_AND_NAMESPACE,
         Option(["--project"], type=_keystone_name, metavar="NAME", help="Its name in Keystone. Default: NAME."),
         Option(["--description"], metavar="TEXT", help="The description of a new project."),
         Option(["--existing"], is_flag=True, help="Use a project that Keystone has already."),
@@ -144,3 +197,61 @@ def _team(project: str | None, description: str | None, existing: bool, domain: 
     from worker.cli.manifests import team
 
     click.echo(team.manifests(project={key: value for key, value in fields.items() if value}, **given), nl=False)
+
+
+@new.command(
+    "service",
+    params=[
+        Argument(["name"], type=_service_name),
+        Option(
+            ["--type", "service_type"],
+            type=_service_type,
+            required=True,
+            metavar="TYPE",
+            help="Its type in the catalog, such as image.",
+        ),
+        Option(["--url"], type=_endpoint_url, required=True, metavar="URL", help="Its public endpoint."),
+        *_PLANE_AND_NAMESPACE,
+        Option(["--database", "has_database"], is_flag=True, help="Order the database NAME-db too."),
+        Option(["--vhost", "has_vhost"], is_flag=True, help="Order the RabbitMQ vhost NAME-bus too."),
+        Option(
+            ["--infrastructure-plane"],
+            type=_plane,
+            metavar="NAMESPACE/NAME",
+            help="The ControlPlane for database and vhost. Default: that of --plane.",
+        ),
+        Option(
+            ["--mount-path"],
+            type=_mount_path,
+            default="/etc/credentials",
+            metavar="FOLDER",
+            help="Where the container mounts the Secrets. Default: /etc/credentials.",
+        ),
+        Option(["--env"], is_flag=True, help="Print the container's env and volumes instead of the orders."),
+        *verbs.CLUSTER,
+    ],
+)
+def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: str | None, **given: Any) -> None:
+    """Print an OpenStack service's orders, or its container's env.
+
+    The service gets an entry in the catalog, and an application credential with the role `service`. Its database and
+    vhost are retained when their orders are deleted. Nothing is written.
+
+    Run the same command again with --env, and paste the output into your pod's spec.
+
+    \b
+    c5c3-orders new service placement --type placement --database \\
+      --url https://placement.example.com --plane my-cloud/mine
+    """
+    if given["infrastructure_plane"] and not (given["has_database"] or given["has_vhost"]):
+        raise click.UsageError("--infrastructure-plane needs --database or --vhost.")
+    given["namespace"] = given["namespace"] or given["name"]
+    given["infrastructure_plane"] = given["infrastructure_plane"] or given["plane"]
+    from worker.cli.manifests import pod, printing, service
+
+    described = service.Service(**given)
+    if env:
+        text = printing.as_yaml([pod.spec(described)])
+    else:
+        text = printing.orders_yaml(service.orders(described), kubeconfig, context, with_namespace=with_namespace)
+    click.echo(text, nl=False)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import yaml
@@ -12,6 +13,8 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.kubeconfig import BadKubeconfig
 from worker.cli import kubeconfig as kubeconfigs
+from worker.cli.errors import complain
+from workflows.api import kinds
 from workflows.api.kinds import Kind
 
 _CLUSTER_SECONDS = 10
@@ -27,6 +30,27 @@ def as_yaml(objects: Sequence[Object]) -> str:
 
 def namespace_object(name: str) -> Object:
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+
+
+def order(kind: Kind, namespace: str, name: str, plane: tuple[str, str], spec: Object) -> Object:
+    """Returns an order's manifest. `plane` is the namespace and name of its ControlPlane."""
+    return {
+        "apiVersion": kind.api_version,
+        "kind": kind.kind,
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": {"controlPlaneRef": {"name": plane[1], "namespace": plane[0]}, **spec},
+    }
+
+
+def orders_yaml(orders: Sequence[Object], kubeconfig: Path | None, context: str | None, *, with_namespace: bool) -> str:
+    """Returns the YAML of one namespace's orders. Warns if that namespace is neither printed nor in the cluster."""
+    namespace = orders[0]["metadata"]["namespace"]
+    if with_namespace:
+        return as_yaml([namespace_object(namespace), *orders])
+    with suppress(Unreachable):
+        if read(kinds.NAMESPACE, None, namespace, kubeconfig, context) is None:
+            complain(f"warning: the cluster has no namespace {namespace}. Add --with-namespace, or name another by -n")
+    return as_yaml(orders)
 
 
 def read(kind: Kind, namespace: str | None, name: str, kubeconfig: Path | None, context: str | None) -> Object | None:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 
 from activities.clients.kube.cluster import Object
 from worker.cli.arguments import GroupName
-from worker.cli.errors import NotDone, complain
+from worker.cli.errors import NotDone
 from worker.cli.manifests import printing
 from workflows.api import kinds
 from workflows.api.kinds import Kind
@@ -35,12 +34,7 @@ def manifests(
     """
 
     def order(kind: Kind, order_name: str, spec: Object) -> Object:
-        return {
-            "apiVersion": kind.api_version,
-            "kind": kind.kind,
-            "metadata": {"name": order_name, "namespace": namespace},
-            "spec": {"controlPlaneRef": {"name": plane[1], "namespace": plane[0]}, **spec},
-        }
+        return printing.order(kind, namespace, order_name, plane, spec)
 
     # The user cannot be called like the credential, because each delivers a Secret under its own name.
     user = f"{name}-owner"
@@ -55,13 +49,7 @@ def manifests(
             spec = {"group": named, "projectRef": {"name": name}, "role": role}
             orders.append(order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _joined(name, group.name, group.domain, role), spec))
     _check_names(orders)
-
-    if with_namespace:
-        return printing.as_yaml([printing.namespace_object(namespace), *orders])
-    with suppress(printing.Unreachable):
-        if printing.read(kinds.NAMESPACE, None, namespace, kubeconfig, context) is None:
-            complain(f"warning: the cluster has no namespace {namespace}. Add --with-namespace, or name another by -n")
-    return printing.as_yaml(orders)
+    return printing.orders_yaml(orders, kubeconfig, context, with_namespace=with_namespace)
 
 
 def _joined(*parts: str) -> str:
