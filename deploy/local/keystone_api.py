@@ -145,6 +145,10 @@ class KeystoneAPI:
         project = {"name": auth.get("project_name"), "domain": {"name": auth.get("project_domain_name")}}
         return await self._login(account, project if project["name"] else None, url)
 
+    async def token(self, credential_id: str, secret: str) -> tuple[str, Object]:
+        """Returns a new token of an application credential, and the token's body."""
+        return await self._authenticate({"id": credential_id, "secret": secret}, None, self._url)
+
     async def request(
         self, method: str, path: str, body: object = None, params: Mapping[str, str] | None = None
     ) -> Object:

@@ -14,13 +14,14 @@ from deploy.local.parts import keystone, openbao
 PLANE = "cp"
 PLANE_NAMESPACE = "openstack"
 MARIADB = "mariadb"
+MARIADB_SERVICE = f"{MARIADB}.{PLANE_NAMESPACE}.svc:3306"
 
 
 def table(stack: Stack) -> dict[str, str]:
     """Service name and port -> local base URL, or host:port for protocols without URLs."""
     return {
         f"{PLANE}-keystone.{PLANE_NAMESPACE}.svc:5000": keystone.auth_url(stack).removesuffix("/v3"),
-        f"{MARIADB}.{PLANE_NAMESPACE}.svc:3306": f"127.0.0.1:{stack.ports['mariadb']}",
+        MARIADB_SERVICE: f"127.0.0.1:{stack.ports['mariadb']}",
         f"{openbao.SERVICE_NAME}:8200": openbao.url(stack),
     }
 

@@ -1,30 +1,55 @@
-# All that an OpenStack service needs: its catalog entry and account, a database, and a vhost. docs/how-to/consumers.md shows how an oslo service
-# reads the three Secrets. Deleting this file also drops the schema and the vhost.
+# All that an OpenStack service needs: its catalog entry and account, a database, and a vhost. docs/tutorials/service.md runs Placement
+# on such orders. This file is the output of the following command. With --env, it prints the container's env and volumes.
+#   c5c3-orders new service placement -n team-b --type placement --url https://placement.example.com \
+#     --plane openstack-ext/cp-ext --database --vhost --infrastructure-plane openstack/cp
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneService
-metadata: {name: metering, namespace: team-b}
+metadata:
+  name: placement
+  namespace: team-b
 spec:
-  controlPlaneRef: {name: cp, namespace: openstack}
+  controlPlaneRef:
+    name: cp-ext
+    namespace: openstack-ext
   catalog:
-    serviceType: metering
+    serviceType: placement
     endpoints:
-      - {interface: public, url: "https://metering.example.com"}
+    - interface: public
+      url: https://placement.example.com
   account:
-    project: {name: metering, create: true}
-    roles: [member]
-  secret: {formats: [Env]}
+    project:
+      name: service-placement
+      create: true
+    roles:
+    - service
+    credentialType: ApplicationCredential
+  secret:
+    formats:
+    - Env
+    caFile: "/etc/credentials/placement/cacert"
 ---
 apiVersion: c5c3.io/v1alpha1
 kind: MariaDBDatabase
-metadata: {name: metering-db, namespace: team-b}
+metadata:
+  name: placement-db
+  namespace: team-b
 spec:
-  controlPlaneRef: {name: cp, namespace: openstack}
-  deletionPolicy: Delete
-  secret: {formats: [URL]}
+  controlPlaneRef:
+    name: cp
+    namespace: openstack
+  deletionPolicy: Retain
+  secret:
+    formats:
+    - URL
+    caFile: "/etc/credentials/placement-db/ca.crt"
 ---
 apiVersion: c5c3.io/v1alpha1
 kind: RabbitMQVhost
-metadata: {name: metering-bus, namespace: team-b}
+metadata:
+  name: placement-bus
+  namespace: team-b
 spec:
-  controlPlaneRef: {name: cp, namespace: openstack}
-  deletionPolicy: Delete
+  controlPlaneRef:
+    name: cp
+    namespace: openstack
+  deletionPolicy: Retain

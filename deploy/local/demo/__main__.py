@@ -16,7 +16,7 @@ from rich.console import Console
 from rich.live import Live
 
 from deploy.local import kube, stack
-from deploy.local.demo import bus, proofs
+from deploy.local.demo import bus, placement, proofs
 from deploy.local.demo.orders import (
     ACCOUNT,
     DATABASE,
@@ -73,10 +73,12 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     await proofs.databases(console, here)
     has_broker = rabbitmq.is_obtainable(here.home) and not is_left_out("rabbitmq")
     whole = WHOLE_SERVICE if has_broker else (ACCOUNT, DATABASE)
-    console.print("\nA whole OpenStack service, from one file: its registration, a database and a vhost.\n")
-    await _order(console, here, whole)
-    await proofs.whole_service(console, here)
+    console.print("\nA real OpenStack service, Placement, on the orders that `c5c3-orders new service` prints.\n")
+    await placement.order(here, vhost=has_broker)
+    await _follow(console, here, whole)
+    console.print()
     console.print(f"  {await bus.round_trip(here)}" if has_broker else rabbitmq.SKIPPED)
+    await placement.answer_the_team(console, here)
     all_samples = (*PROJECTS, SERVICE, *TENANT, PEOPLE, *DATABASES, *whole)
     if once:
         await _take_back(console, here, all_samples)
@@ -161,9 +163,8 @@ async def _children_left(here: Stack) -> list[str]:
 
 async def _identities_left(here: Stack) -> list[str]:
     async with KeystoneAPI(here) as keystone:
-        names = {
-            sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, SERVICE, PROJECT, ACCOUNT)
-        }
+        names = {sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, PROJECT)}
+        names |= {sample.body["spec"]["account"]["project"]["name"] for sample in (SERVICE, ACCOUNT)}
         left = [f"project {name}" for name in names if await keystone.projects(name=name)]
         left += [f"user {name}" for name in (SERVICE.name, USER.name, ACCOUNT.name) if await keystone.users(name=name)]
         return left + [f"service {name}" for name in (SERVICE.name, ACCOUNT.name) if await keystone.services(name=name)]

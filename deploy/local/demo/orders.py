@@ -58,7 +58,9 @@ class Sample:
 
     async def delete(self, here: Stack) -> None:
         """Deletes the order with everything that it has made, so that the sample can be placed again."""
-        if self.body["spec"].get("deletionPolicy") == "Retain" and await self.read(here):
+        if not await self.read(here):
+            return
+        if self.body["spec"].get("deletionPolicy") == "Retain":
             spec = {**self.body["spec"], "deletionPolicy": "Delete"}
             await kube.apply(here, self.cluster, [{**self.body, "spec": spec}])
 

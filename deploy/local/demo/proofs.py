@@ -17,7 +17,6 @@ from temporalio.client import Client
 from deploy.local import kube
 from deploy.local.commands import run
 from deploy.local.demo.orders import (
-    ACCOUNT,
     CREDENTIAL,
     DATABASE,
     DATABASES,
@@ -76,7 +75,7 @@ async def tenant(console: Console, here: Stack) -> None:
     """Runs the OpenStack client with each delivered Secret, and rotates both."""
     project = (await PROJECT.read(here))["status"]["projectID"]
     for sample, command in ((USER, "project list --my-projects"), (CREDENTIAL, "token issue -c project_id")):
-        output = await _openstack(here, await _clouds_yaml(here, sample), command)
+        output = await openstack(here, await _clouds_yaml(here, sample), command)
         if project not in output:
             raise Surprise(f"`openstack {command}` does not show the project: {output}")
         console.print(f"\n  as {sample.name}, `openstack {command}`: {output}")
@@ -101,7 +100,7 @@ async def _openstack_client(here: Stack, clouds_file: str) -> list[str]:
     return ["env", "-i", *env, str(client)]
 
 
-async def _openstack(here: Stack, clouds: str, command: str) -> str:
+async def openstack(here: Stack, clouds: str, command: str) -> str:
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         file.write(clouds)
         file.flush()
@@ -163,15 +162,6 @@ async def databases(console: Console, here: Stack) -> None:
         await asyncio.sleep(0.25)
     await _sql(here, refreshed, "SELECT 1")
     console.print(f"  refreshed: {DATABASES[0].name} now logs in as {refreshed['username']}")
-
-
-async def whole_service(console: Console, here: Stack) -> None:
-    """Logs in to Keystone and to the database as the service would."""
-    async with KeystoneAPI(here) as keystone:
-        if await keystone.login_with(await _clouds_yaml(here, ACCOUNT)) is None:
-            raise Surprise(f"Keystone refuses the credentials of {ACCOUNT.name}")
-    ((schema,),) = await _sql(here, await delivered(here, DATABASE), "SELECT DATABASE()")
-    console.print(f"\n  {ACCOUNT.name} logs in to Keystone, and to the schema {schema}")
 
 
 async def schemas_left(here: Stack) -> list[str]:

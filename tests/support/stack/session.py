@@ -33,6 +33,7 @@ PARTS = (
     "temporal",
     "planes",
     "external-plane",
+    "standin-kubelet",
     "stores",
     "standin-roleassignment",
     "standin-database",

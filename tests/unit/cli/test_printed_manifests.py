@@ -1,4 +1,4 @@
-"""What `install` and `new team` print."""
+"""What `install` and `new` print."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from deploy.local.demo.placement import NEW_SERVICE
 from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support.deploy.helm import PRODUCT
@@ -13,6 +14,7 @@ from worker.cli.__main__ import main
 from worker.cli.manifests import printing
 
 TEAM = "new team books --plane my-cloud/mine"
+SERVICE = "new service glance --type image --url https://image.example.com --plane my-cloud/mine"
 (PLANES,) = load(ROOT / "deploy/crds/upstream/controlplanes.yaml")
 
 
@@ -118,3 +120,82 @@ def test_team_on_an_existing_project_keeps_keystones_names_and_gives_groups_the_
 )
 def test_missing_or_wrong_option_is_named(words, option):
     assert option in CliRunner().invoke(main, words).stderr
+
+
+def printed_pod(words):
+    """Returns the container's variables by name, and the name of the Secret at each mount path."""
+    pod = yaml.safe_load(CliRunner().invoke(main, f"{words} --env").stdout)
+    (container,) = pod["containers"]
+    secrets = {volume["name"]: volume["secret"]["secretName"] for volume in pod["volumes"]}
+    variables = {each["name"]: each.get("value") or each["valueFrom"]["secretKeyRef"] for each in container["env"]}
+    return variables, {mount["mountPath"]: secrets[mount["name"]] for mount in container["volumeMounts"]}
+
+
+def test_sample_is_the_output_of_the_command_in_its_comment_and_of_the_demonstrations():
+    lines = (ROOT / "deploy/samples/openstack-service.yaml").read_text().splitlines(keepends=True)
+    command = " ".join(line.strip("# \\\n") for line in lines if line.startswith("#  "))
+    sample = "".join(line for line in lines if not line.startswith("#"))
+    assert CliRunner().invoke(main, command.removeprefix("c5c3-orders ")).stdout == sample
+    assert CliRunner().invoke(main, [*NEW_SERVICE, "--vhost", "--url=https://placement.example.com"]).stdout == sample
+
+
+def test_service_without_database_and_vhost_has_one_order_and_reads_only_its_secret():
+    assert list(printed(f"{SERVICE} --with-namespace")[0]) == ["Namespace/glance", "KeystoneService/glance"]
+    variables, mounts = printed_pod(SERVICE)
+    assert {name.partition("__")[0] for name in variables} == {"OS_KEYSTONE_AUTHTOKEN"}
+    assert variables["OS_KEYSTONE_AUTHTOKEN__CAFILE"]["optional"] is True
+    assert mounts == {"/etc/credentials/glance": "glance-credentials"}
+
+
+def test_database_and_vhost_default_to_the_services_plane_and_the_usual_section():
+    words = f"{SERVICE} --database --vhost"
+    assert [each["spec"]["controlPlaneRef"]["name"] for each in printed(words)[0].values()] == ["mine"] * 3
+    assert printed_pod(words)[0]["OS_DATABASE__CONNECTION"] == {"name": "glance-db-credentials", "key": "url"}
+
+
+def test_each_ca_file_is_in_the_folder_where_its_secret_is_mounted():
+    words = f"{SERVICE} --database --vhost --mount-path '/my #keys/'"
+    objects, _ = printed(words)
+    variables, mounts = printed_pod(words)
+    assert mounts == {f"/my #keys/{name}": f"{name}-credentials" for name in ("glance", "glance-db", "glance-bus")}
+    assert objects["KeystoneService/glance"]["spec"]["secret"]["caFile"] == "/my #keys/glance/cacert"
+    assert objects["MariaDBDatabase/glance-db"]["spec"]["secret"]["caFile"] == "/my #keys/glance-db/ca.crt"
+    assert variables["OS_OSLO_MESSAGING_RABBIT__SSL_CA_FILE"] == "/my #keys/glance-bus/ca.crt"
+
+
+@pytest.mark.parametrize(
+    ("given", "url"),
+    [
+        (" https://image.example.com/\r\n", "https://image.example.com/"),
+        ("http://[2001:db8::1]:9292", "http://[2001:db8::1]:9292"),
+        ("http://controller:8776/v3/%(project_id)s", "http://controller:8776/v3/$(project_id)s"),
+    ],
+)
+def test_url_is_printed_in_the_form_that_the_definition_admits(given, url):
+    objects, _ = printed(f"{SERVICE} --url '{given}'")
+    assert objects["KeystoneService/glance"]["spec"]["catalog"]["endpoints"] == [{"interface": "public", "url": url}]
+
+
+@pytest.mark.parametrize(
+    ("words", "cause"),
+    [
+        (f"{SERVICE} --type identity", "Keystone's own"),
+        (f"{SERVICE} --type Image", "lower-case"),
+        (f"{SERVICE} --url image.example.com", "http[s]://HOST"),
+        (f"{SERVICE} --url http://", "http[s]://HOST"),
+        (f"{SERVICE} --url https://me:hunter2@example.com", "without a login"),
+        (f"{SERVICE} --url https://example.com:92920", "65535"),
+        (f"{SERVICE} --url https://example.com/a%20b", "escapes"),
+        (f"{SERVICE} --url https://example.com/$(project)s", "placeholders"),
+        (f"{SERVICE} --url https://example.com/{'a' * 206}", "225"),
+        (f"{SERVICE} --mount-path secrets", "absolute"),
+        (f"{SERVICE} --mount-path /home/$USER", "variable"),
+        (f"{SERVICE} --infrastructure-plane openstack/cp", "--database or --vhost"),
+        (SERVICE.replace("glance", "g" * 57), "56 characters"),
+    ],
+)
+def test_wrong_option_of_a_service_prints_its_cause_and_no_order(words, cause):
+    result = CliRunner().invoke(main, words)
+    assert (result.exit_code, result.stdout) == (2, "")
+    assert cause in result.stderr
+    assert "hunter2" not in result.stderr
