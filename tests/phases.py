@@ -142,6 +142,7 @@ REST = (
         (
             "e2e/tools/test_docs.py",
             "e2e/bare",
+            "e2e/tools/test_placement.py",
             *_files("e2e/outages", "upgrade", "chart", "restore", "revoke", "prometheus", "taking_access"),
             *_ONE_OUTAGE_OF_EACH_SYSTEM,
             *_USING_RARE_RIGHTS,

@@ -18,8 +18,9 @@ from deploy.local import kube
 from deploy.local.authority import Pair, authority, issue
 from deploy.local.parts import rabbitmq
 from deploy.local.parts.planes import secret
-from tests.support.stack.stage import until
-from tests.support.stack.vhosts import Bus, Vhost, bus_of, needs_broker, oslo
+from tests.support.stack.shell import Shell
+from tests.support.stack.stage import unique, until
+from tests.support.stack.vhosts import Bus, Vhost, bus_of, call_from_pod, needs_broker, oslo
 
 pytestmark = [
     pytest.mark.prove,
@@ -199,3 +200,23 @@ async def test_default_user_of_the_broker_may_come_from_an_external_secret_but_n
     await order.is_ready()
     await order.send("hello")
     assert await order.receive() == "hello"
+
+
+async def test_printed_env_serves_a_call_over_tls(secured, tmp_path):
+    stage = secured.bus.stage
+    name = unique("jobs")
+    await secured.start(plain=False)
+    order = await secured.bus.ready(f"{name}-bus")
+    assert await transport(order) == ("5671", "ssl=true", secured.pem("first"))
+
+    shell = Shell(stage, tmp_path)
+    new_service = (
+        f"c5c3-orders new service {name} -n team-a --type {name} --url https://example.com --plane openstack/cp"
+        f" --mount-path {tmp_path}/secrets"
+    )
+    await shell.run(f"{new_service} | kubectl apply -f -; {new_service} --vhost --env > {tmp_path}/pod.yaml")
+    try:
+        await shell.run(f"c5c3-orders wait kssvc/{name} -n team-a --timeout 2m")
+        assert await call_from_pod(stage, shell, "team-a", tmp_path / "pod.yaml")
+    finally:
+        await shell.run(f"kubectl delete kssvc/{name} -n team-a")

@@ -6,7 +6,7 @@ without Temporal.
 
 To exclude an `sh` block, give the reason above it (`<!-- not run: … -->`). To exclude a page, give it in the first line
 (`<!-- commands not run: … -->`). The page on taking access away edits a plane, so
-tests/e2e/outages/test_taking_access.py runs it.
+tests/e2e/outages/test_taking_access.py runs it. test_placement.py runs the services' tutorial.
 """
 
 from __future__ import annotations
@@ -23,8 +23,9 @@ from deploy.local.demo import orders
 from tests import ROOT
 from tests.support.pages import Block, blocks, pages, steps
 from tests.support.stack.people import editor
+from tests.support.stack.samples import placed
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import Stage, until
+from tests.support.stack.stage import Stage
 from tests.support.stack.vhosts import needs_broker
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(900), needs_broker]
@@ -43,7 +44,7 @@ FOR_SERVICES = {KINDS / "keystoneservice.md", KINDS / "credentialrotation.md"}
 """The pages whose reader also has the role `c5c3-orders-services-edit`."""
 TENANTS_TERMINAL = {"OS_CLIENT_CONFIG_FILE": "", "COLUMNS": "88"}
 """A tenant has no administrator's clouds.yaml. The site shows 88 columns without scrolling."""
-RUN_BY_OTHER_TESTS = {TUTORIAL, *ORDER_KINDS, HOW_TO / "take-access-away.md"}
+RUN_BY_OTHER_TESTS = {TUTORIAL, TUTORIAL.with_name("service.md"), *ORDER_KINDS, HOW_TO / "take-access-away.md"}
 PAGES = [page for page in pages() if steps(page) and page not in RUN_BY_OTHER_TESTS]
 DEMONSTRATION = (
     *orders.PROJECTS,
@@ -75,22 +76,8 @@ async def service_owner(real_stack: Stage, tmp_path_factory: pytest.TempPathFact
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
 async def demonstration(real_stack: Stage) -> AsyncIterator[None]:
     """Places the orders of `make demo`, and deletes them afterwards."""
-
-    async def unsettled() -> list[str]:
-        return [sample.name for sample in DEMONSTRATION if not sample.settled(await sample.read(real_stack.stack))]
-
-    async def remaining() -> list[str]:
-        return [sample.name for sample in DEMONSTRATION if await sample.read(real_stack.stack)]
-
-    try:
-        for sample in DEMONSTRATION:
-            await sample.place(real_stack.stack)
-        await until(unsettled, lambda names: not names, pause=1)
+    async with placed(real_stack, DEMONSTRATION):
         yield
-    finally:
-        for sample in DEMONSTRATION:
-            await sample.delete(real_stack.stack)
-        await until(remaining, lambda names: not names, pause=1)
 
 
 def manifests(*of_pages: Path) -> list[Block]:

@@ -1,8 +1,10 @@
 """`python rpc.py server|client CONFIG`: an oslo.messaging program, for the environment of deploy/local/oslo.lock.
 
 Each line of the input is a URL. The server reads only the first, and the client makes one call with each.
+`python rpc.py both` makes one call to a server of its own, and takes all options from its variables.
 """
 
+import os
 import sys
 import time
 
@@ -42,5 +44,13 @@ def call():
         print(clients[url].call({}, "double", number=number) == 2 * number, flush=True)
 
 
+def serve_and_call():
+    cfg.CONF([], default_config_files=[])
+    bus = oslo_messaging.get_rpc_transport(cfg.CONF)
+    oslo_messaging.get_rpc_server(bus, TARGET, [Doubler()], executor="threading").start()
+    print(oslo_messaging.get_rpc_client(bus, TARGET, timeout=90).call({}, "double", number=21), flush=True)
+    os._exit(0)  # an orderly stop waits for the server's next poll
+
+
 if __name__ == "__main__":
-    serve() if sys.argv[1] == "server" else call()
+    {"server": serve, "client": call, "both": serve_and_call}[sys.argv[1]]()

@@ -15,7 +15,7 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.environment import write_command
-from deploy.local.parts import external_plane, mariadb, openbao, temporal
+from deploy.local.parts import external_plane, kubelet, mariadb, openbao, temporal
 from tests import ROOT
 from tests.support import shown
 from tests.support.pages import Block
@@ -44,29 +44,30 @@ class Shell:
             "TEMPORAL_ADDRESS": temporal.address(stage.stack),
             "OS_CLIENT_CONFIG_FILE": str(external_plane.admin_file(stage.stack)),
             **mariadb.MariaDB().exports(stage.stack),
+            **kubelet.Kubelet().exports(stage.stack),
             **variables,
         }
 
-    async def follow(self, blocks: Sequence[Block]) -> str:
+    async def follow(self, blocks: Sequence[Block], seconds: float = SECONDS) -> str:
         """Runs the blocks in one shell and returns their output. Fails if the page shows another output."""
         with tempfile.TemporaryDirectory() as folder:
             workplace = shlex.quote(str(shown.workplace(Path(folder))))
-            outputs = shown.split(await self.run(f"cd {workplace}\n{shown.script(blocks)}"))
+            outputs = shown.split(await self.run(f"cd {workplace}\n{shown.script(blocks)}", seconds=seconds))
         differences = shown.differences(blocks, outputs)
         assert not differences, "\n".join(differences)
         return "".join(outputs)
 
-    async def run(self, text: str, stdin: str = "") -> str:
+    async def run(self, text: str, stdin: str = "", seconds: float = SECONDS) -> str:
         """Returns the output. Fails with the output if a command fails or times out."""
         process = await asyncio.create_subprocess_exec(
             "bash", "-euo", "pipefail", "-c", text, env=self._environment, cwd=ROOT, start_new_session=True,
             stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
         )  # fmt: skip
         try:
-            output, _ = await asyncio.wait_for(process.communicate(stdin.encode()), SECONDS)
+            output, _ = await asyncio.wait_for(process.communicate(stdin.encode()), seconds)
         except TimeoutError:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
-            pytest.fail(f"did not end within {SECONDS:.0f} s:\n{text}")
+            pytest.fail(f"did not end within {seconds:.0f} s:\n{text}")
         assert process.returncode == 0, f"{text}\nended with {process.returncode}:\n{output.decode()}"
         return output.decode()

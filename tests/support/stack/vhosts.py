@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
@@ -18,6 +19,7 @@ from deploy.local.parts import openbao, planes, rabbitmq
 from deploy.local.provide import rabbitmq as installed
 from deploy.local.provide import venvs
 from tests.support.stack.databases import Estate, estate
+from tests.support.stack.shell import Shell
 from tests.support.stack.stage import PLANES, Object, Plane, Stage, unique
 from tests.support.stack.tenants import Ordered
 
@@ -81,6 +83,13 @@ async def oslo(bus: Bus, role: str, folder: Path, settings: str = "") -> AsyncIt
         with suppress(ProcessLookupError):
             process.kill()
         await process.wait()
+
+
+async def call_from_pod(stage: Stage, shell: Shell, namespace: str, pod_file: Path) -> bool:
+    """True if an RPC call is answered in a container that has only the settings of `new service --env`."""
+    python = await venvs.provide(stage.stack.home, "oslo") / "bin" / "python"
+    command = ("in-pod", "-n", namespace, pod_file, python, "-I", Path(__file__).with_name("rpc.py"), "both")
+    return "42" in (await shell.run(shlex.join(map(str, command)))).splitlines()
 
 
 def _jobs(opened: amqp.Connection) -> amqp.Channel:

@@ -1,0 +1,34 @@
+"""Places the demonstration's sample orders for a test."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+
+from deploy.local.demo.orders import Sample
+from tests.support.stack.stage import Stage, until
+
+
+@asynccontextmanager
+async def placed(stage: Stage, samples: Sequence[Sample], *, apply: bool = True) -> AsyncIterator[None]:
+    """Waits until the orders have their expected reasons, and deletes them after the block.
+
+    apply  False if the caller has applied orders of these names
+    """
+
+    async def unsettled() -> list[str]:
+        return [sample.name for sample in samples if not sample.settled(await sample.read(stage.stack))]
+
+    async def remaining() -> list[str]:
+        return [sample.name for sample in samples if await sample.read(stage.stack)]
+
+    try:
+        if apply:
+            for sample in samples:
+                await sample.place(stage.stack)
+        await until(unsettled, lambda names: not names, pause=1)
+        yield
+    finally:
+        for sample in samples:
+            await sample.delete(stage.stack)
+        await until(remaining, lambda names: not names, pause=1)
