@@ -55,7 +55,9 @@ async def restore_after_changes(stage: Stage, shell: Shell, tenants, register, *
         await disabled.user.says("UserReady", "is disabled in Keystone")
         await renamed.user.says("UserReady", "was renamed")
         await deleted.user.says("UserReady", "is gone from Keystone")
-        assert deleted.project.workflow_id in await shell.run("! c5c3-orders audit --resync")
+        findings = await shell.run("! c5c3-orders audit --resync")
+        assert deleted.project.workflow_id in findings
+        assert disabled.credential.prefix not in findings
         await deleted.project.reads("ProjectReady", "MissingInKeystone")
         await disabled.project.reads("ProjectReady", "DisabledInKeystone")
         await renamed.project.reads("ProjectReady", "ChangedInKeystone")

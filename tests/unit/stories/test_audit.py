@@ -341,3 +341,10 @@ async def test_existing_project_is_compared_by_name_and_domain_and_its_members_a
         lease["metadata"]["annotations"][PROJECTS] = f"KeystoneProject/books/{project}"
         await story.admin.create(kinds.LEASE, lease)
         assert len(await story.problems()) == problems
+
+
+@story_test
+async def test_restored_credential_is_no_finding_before_korc_has_found_it(story):
+    await story.lose_and_restore(story.refs("one"), status=False)
+    await story.after_restore()
+    assert await story.problems() == []

@@ -201,14 +201,18 @@ def _unordered_logins(
 
     They matter because each is access that a rotation of the user's password does not end.
     """
-    ordered = {child.child.status.id for child in children if child.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
+    credentials = [owned for owned in children if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL]
+    ordered = {owned.child.status.id for owned in credentials}
+    # A restored child has no id until K-ORC can log in as the user, and finds its credential by the name.
+    ids = _ids(children)
+    sought = {(_user_of(each, ids), adoption.name_of(each.child)) for each in credentials if not each.child.status.id}
     for id_, owned in users.items():
         named = f"user {adoption.name_of(owned.child)!r}"
         for group in state.groups.get(id_, ()):
             text = f"{named} is a member of group {group['name']!r}"
             yield owned.finding(Problem.UNORDERED, text, f"openstack group remove user {group['id']} {id_}")
         for row in state.credentials.get(id_, ()):
-            if row["id"] not in ordered:
+            if row["id"] not in ordered and (id_, row["name"]) not in sought:
                 text = f"{named} has the application credential {row['name']!r}"
                 # `openstack` deletes only the credentials of the user that is logged in.
                 url = f"{state.url}/users/{id_}/application_credentials/{row['id']}"
