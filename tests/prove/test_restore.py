@@ -181,3 +181,18 @@ async def test_team_that_is_deleted_right_after_its_restore_leaves_no_user(real_
     await team.project.is_ready()
     await team.remove()
     assert await real_stack.keystone.users(name=team.name) == []
+
+
+async def test_deleting_the_orders_of_a_replaced_project_leaves_the_former_one_without_roles(real_stack, tenants):
+    team = tenants()
+    team.for_group()
+    await team.ready()
+    former = (await team.project.status())["projectID"]
+    backup = await Backup(real_stack, team.orders).take()
+    await change(real_stack, "project", former, name=unique("renamed"))
+    async with backup.restored(status=False):
+        await real_stack.start(*KORC)
+    await team.project.reads("ProjectReady", "ProjectFailed")
+    await team.remove()
+    assert await real_stack.keystone.assignments(project=former) == []
+    await real_stack.keystone.request("DELETE", f"/projects/{former}")

@@ -25,7 +25,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
 from workflows.keystone import korc
 from workflows.keystone.child import detach, detach_without_login
-from workflows.keystone.ids import GRANT_IDS, Grant, reported_grant
+from workflows.keystone.ids import GRANT_IDS, Grant, recorded_grant, reported_grant
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown import revocation
@@ -168,6 +168,9 @@ def decide_before_removal(order: OrderRef, children: Manifests, seen: Seen, *, s
         writes = _releasing(held)
     elif spare or is_detached or foreign_lease(children, grant, seen):
         writes = (*leaving_grant(children, seen), *_releasing(held))
+    elif grant is not None and (former := _former_project(grant, children, seen)):
+        # K-ORC revokes the role only on the project with which it has replaced that one.
+        writes = revocation.searching_on(assignment, former) if assignment else ()
     elif grant is not None:
         writes = taking(order, children, grant, seen)
     elif held:
@@ -175,6 +178,15 @@ def decide_before_removal(order: OrderRef, children: Manifests, seen: Seen, *, s
     else:
         return _await_ids(children, seen)
     return Removing(writes=writes, left=("the claim on the role to be settled",) if writes else ())
+
+
+def _former_project(grant: Grant, children: Manifests, seen: Seen) -> str:
+    """Returns the id of another project on which the order has claimed this role, or an empty string."""
+    for own in own_leases(children, seen):
+        claimed = recorded_grant(own, to_group=grant.to_group)
+        if claimed is not None and claimed != grant and claimed._replace(project=grant.project) == grant:
+            return claimed.project
+    return ""
 
 
 def _await_ids(children: Manifests, seen: Seen) -> Removing:

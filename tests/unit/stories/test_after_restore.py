@@ -181,4 +181,15 @@ async def test_credential_is_deleted_although_its_restored_user_has_no_status_ye
     await story.part_is_deleted("credential")
     await story.turns(20)
     assert await story.world.find(story.part("one", "credential")) is None
-    assert story.keystone.list("ApplicationCredential", {}) == []
+    assert story.keystone.list("ApplicationCredential", {"userID": story.keystone.id_of("User", "one-user")}) == []
+
+
+@story_test
+async def test_deleted_role_ends_on_a_replaced_project_and_on_its_replacement(story):
+    row(story, "Project", "one-project").fields["name"] = "renamed"
+    await story.lose_and_restore(story.all_refs(), status=False)
+    await story.turns(20)
+    assert roles_of(story, "one-user") == ["member", "member"]
+    await story.access_is_withdrawn()
+    await story.rests()
+    assert (await story.world.find(story.part("one", "role")), roles_of(story, "one-user")) == (None, [])

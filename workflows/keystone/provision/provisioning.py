@@ -238,7 +238,7 @@ def _check_replaced_project(probed: Probed, child: Child) -> ChildState | None:
         f"{probed.wording.subject} was {ids.recorded_id(child)}, but K-ORC has not found it and has created"
         f" {child.status.id}. If the former still exists, the platform team returns to it: stop K-ORC and c5c3-orders,"
         " and run `c5c3-orders after-restore`. To go on with the new project instead, it runs"
-        f" `{ids.command_to_record(child, child.status.id)}`. Neither deletes a project."
+        f" `{ids.command_to_record(child, child.status.id)}`. The other project stays, with its roles."
     )
     return ChildState(phase=Phase.FAILED, message=message)
 

@@ -73,7 +73,10 @@ RELEASE_REQUESTED = "c5c3.io/release-requested-at"
 REVOKES = "c5c3.io/revokes"
 """Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
 _ON_PROJECT = "c5c3.io/revokes-on-project"
-"""Annotation of that probe: the id of the project, if the role is on the project of another order."""
+"""Annotation of that probe: the id of the project, if the role is on the project of another order.
+
+On a RoleAssignment, it overrides the project that K-ORC reports.
+"""
 _OF_GROUP = "c5c3.io/revokes-of-group"
 """Annotation of that probe: the id of the group, if the role is a group's."""
 
@@ -182,6 +185,13 @@ def recorded_start(credential: Child) -> datetime | None:
     return parsed(credential.metadata.annotations.get(_SINCE, ""))
 
 
+def searching_on(assignment: Child, project_id: str) -> tuple[Write, ...]:
+    """Returns the write after which the assignment's revocation searches on this project, and revokes what it finds."""
+    if assignment.metadata.annotations.get(_ON_PROJECT) == project_id:
+        return ()
+    return (annotate(reference_to(assignment), _ON_PROJECT, project_id),)
+
+
 def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
     """Returns the manifest of the probe that records how to find the child's resource. The caller adds a login."""
     revocable = PROBED[child.kind]
@@ -195,7 +205,8 @@ def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
     is_on_other_project = not filter_.get("projectRef", marks.prefix).startswith(marks.prefix)
     live = seen.of(probe)
     recorded = live.metadata.annotations if live else {}
-    project_id = recorded.get(_ON_PROJECT) or child.status.resource.get("projectID")
+    project_id = recorded.get(_ON_PROJECT) or child.metadata.annotations.get(_ON_PROJECT)
+    project_id = project_id or child.status.resource.get("projectID")
     if child.kind == KORC_ROLE_ASSIGNMENT and is_on_other_project and project_id:
         probe["metadata"]["annotations"][_ON_PROJECT] = project_id
     if group_id := recorded.get(_OF_GROUP) or child.status.resource.get("groupID"):
