@@ -141,4 +141,4 @@ def _next_step(report: Report) -> str:
         return "Then run this command again, before you start K-ORC."
     if report.dry_run:
         return "This was a dry run, so nothing was written."
-    return "Now start K-ORC and c5c3-orders, and then run `c5c3-orders audit --resync`."
+    return "Now start K-ORC and c5c3-orders. Once the orders have settled, run `c5c3-orders audit --resync`."
