@@ -84,12 +84,15 @@ class FakeExternalSecrets:
             return None
         data = {key: b64encode(value.encode()).decode() for key, value in values.items()}
         there = await self.cluster.get(SECRET, self.namespace, target["name"])
+        owner = {"apiVersion": EXTERNAL_SECRET.api_version, "kind": "ExternalSecret", "name": meta["name"],
+                 "uid": meta["uid"], "controller": True, "blockOwnerDeletion": True}  # fmt: skip
         if there is None:
-            owner = {"apiVersion": EXTERNAL_SECRET.api_version, "kind": "ExternalSecret", "name": meta["name"],
-                     "uid": meta["uid"], "controller": True, "blockOwnerDeletion": True}  # fmt: skip
             labels = ((target.get("template") or {}).get("metadata") or {}).get("labels") or meta.get("labels") or {}
             made = {"name": target["name"], "namespace": self.namespace, "labels": labels, "ownerReferences": [owner]}
             await self.cluster.create(SECRET, {"metadata": made, "data": data})
+        elif not there["metadata"].get("ownerReferences"):  # as after a restore
+            owned = {**there["metadata"], "ownerReferences": [owner]}
+            await self.cluster.update(SECRET, {**there, "metadata": owned, "data": data})
         elif there.get("data") != data:
             await self.cluster.update(SECRET, {**there, "data": data})
         return values

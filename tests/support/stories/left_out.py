@@ -95,6 +95,11 @@ RESTORED_WITHOUT_COMMAND = LeftOut("test_disabled_user_stays_disabled_although_k
 LATER_CREDENTIAL = LeftOut("test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order")
 FINALIZER_REMOVED = LeftOut("test_role_ends_with_an_order_whose_finalizer_is_removed_by_hand")
 RESTRICTED_ADMIN = LeftOut("test_revoked_credential_stays_dead_although_the_admin_could_not_delete_it")
+RESTORED_BEFORE_UNDO = LeftOut(
+    "test_undo_enables_a_user_that_was_restored_from_before_the_revocation",
+    event="the user is lost and restored",
+    when=lambda story: story.revocations.requested,
+)
 RESTRICTED_AFTER_404 = LeftOut("test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404")
 STATE_NOT_REPORTED = LeftOut("test_undo_enables_a_user_whose_state_korc_has_reported_late")
 

@@ -172,7 +172,10 @@ class Sharing(KeystoneStory):
         assert len(owners) <= 1, "the group's role has two owners"
         assert self.is_granted() or not owners, "an order is Ready, and the group lacks the role"
         assert people or not self.is_granted(), "the group's role outlives its orders"
-        if self.in_use and await self.lives("two-project") and await self.lives("two-people"):
+        # A restored order keeps its claim, and never grants a role again that was revoked after the backup.
+        statuses = str([live.get("status") for live in people])
+        is_reported = self.was_restored and ("MissingInKeystone" in statuses or "WaitingForProject" in statuses)
+        if self.in_use and not is_reported and await self.lives("two-project") and await self.lives("two-people"):
             assert self.is_granted(), "no order has taken the group's role over"
             assert await self.reason("two-people") != "RoleAssignmentCollision", "an ordered role counts as hand-made"
 

@@ -92,6 +92,7 @@ class Story:
         self.revocations = Revocations(self)
         self.resyncs = Resyncs(self)
         self.disabled: set[str] = set()
+        self.was_restored = False
         self._rehearses = False
         self._remade: set[str] = set()
         self._seen: dict[OrderRef, int] = {}
@@ -127,6 +128,10 @@ class Story:
             await self.heals()
             await self.revocations.finish()
             await self.rests()
+            if self.was_restored:
+                told.append("every order is resynced, as the last step of a restore")
+                await self.is_resynced()
+                await self.rests()
             await self.holds_in_the_end()
             await self.lockout_has_left_nothing()
             if self.resyncs.requested or self._rehearses:
@@ -303,6 +308,7 @@ class Story:
 
     async def after_restore(self, **options: bool):
         """Runs the command `after-restore`, unless the story plays a restore without it."""
+        self.was_restored = True
         if left_out.RESTORED_WITHOUT_COMMAND in self.left_out:
             return await prepare(self.admin, await Inventory.read(self.admin), **options)
         return None

@@ -204,3 +204,12 @@ def test_disabled_user_stays_disabled_although_korc_starts_right_after_a_restore
         the user is lost and restored with status
         """
     play_limit(left_out.RESTORED_WITHOUT_COMMAND, Tenants, lines, fails_with="disabled is enabled again")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A revocation is undone after an older backup was restored")
+def test_undo_enables_a_user_that_was_restored_from_before_the_revocation() -> None:
+    lines = """
+        the namespace is revoked; a minute passes
+        the user is lost and restored with status; a minute passes
+        """
+    play_limit(left_out.RESTORED_BEFORE_UNDO, Tenants, lines, fails_with="User .* stays disabled")
