@@ -14,7 +14,8 @@ from worker.cli.__main__ import main
 from worker.cli.manifests import printing
 
 TEAM = "new team books --plane my-cloud/mine"
-SERVICE = "new service glance --type image --url https://image.example.com --plane my-cloud/mine"
+WITHOUT_URL = "new service glance --type image --plane my-cloud/mine"
+SERVICE = f"{WITHOUT_URL} --url https://image.example.com"
 (PLANES,) = load(ROOT / "deploy/crds/upstream/controlplanes.yaml")
 
 
@@ -172,7 +173,7 @@ def test_each_ca_file_is_in_the_folder_where_its_secret_is_mounted():
     ],
 )
 def test_url_is_printed_in_the_form_that_the_definition_admits(given, url):
-    objects, _ = printed(f"{SERVICE} --url '{given}'")
+    objects, _ = printed(f"{WITHOUT_URL} --url '{given}'")
     assert objects["KeystoneService/glance"]["spec"]["catalog"]["endpoints"] == [{"interface": "public", "url": url}]
 
 
@@ -181,13 +182,16 @@ def test_url_is_printed_in_the_form_that_the_definition_admits(given, url):
     [
         (f"{SERVICE} --type identity", "Keystone's own"),
         (f"{SERVICE} --type Image", "lower-case"),
-        (f"{SERVICE} --url image.example.com", "http[s]://HOST"),
-        (f"{SERVICE} --url http://", "http[s]://HOST"),
-        (f"{SERVICE} --url https://me:hunter2@example.com", "without a login"),
-        (f"{SERVICE} --url https://example.com:92920", "65535"),
-        (f"{SERVICE} --url https://example.com/a%20b", "escapes"),
-        (f"{SERVICE} --url https://example.com/$(project)s", "placeholders"),
-        (f"{SERVICE} --url https://example.com/{'a' * 206}", "225"),
+        (f"{WITHOUT_URL} --url image.example.com", "http[s]://HOST"),
+        (f"{WITHOUT_URL} --url http://", "http[s]://HOST"),
+        (f"{WITHOUT_URL} --url https://me:hunter2@example.com", "without a login"),
+        (f"{WITHOUT_URL} --url https://example.com:92920", "65535"),
+        (f"{WITHOUT_URL} --url https://example.com/a%20b", "escapes"),
+        (f"{WITHOUT_URL} --url https://example.com/$(project)s", "placeholders"),
+        (f"{WITHOUT_URL} --url https://example.com/{'a' * 206}", "225"),
+        (f"{WITHOUT_URL} --url https://example.com/{{project_id}}", "placeholders"),
+        (rf"{WITHOUT_URL} --url 'https://example.com/$\(project_id\)s'", "backslashes"),
+        (f"{SERVICE} --url http://internal.example.com", "--url once"),
         (f"{SERVICE} --mount-path secrets", "absolute"),
         (f"{SERVICE} --mount-path /home/$USER", "variable"),
         (f"{SERVICE} --infrastructure-plane openstack/cp", "--database or --vhost"),

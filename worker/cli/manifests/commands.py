@@ -76,10 +76,10 @@ def _endpoint_url(text: str) -> str:
     if parts["port"] and not 1 <= int(parts["port"]) <= 65535:
         raise click.BadParameter("its port is not from 1 to 65535.")
     rest = _PLACEHOLDER.sub("", url)
-    if "%" in rest or "$(" in rest:
+    if any(text in rest for text in ("%", "$(", "\\", "{")):
         raise click.BadParameter(
-            "Keystone cannot expand it. Remove escapes such as %20, and use only the placeholders $(project_id)s,"
-            " $(tenant_id)s, $(user_id)s and $(public_endpoint)s."
+            "Keystone cannot expand it. Remove backslashes and escapes such as %20, and use only the placeholders"
+            " $(project_id)s, $(tenant_id)s, $(user_id)s and $(public_endpoint)s."
         )
     return url
 
@@ -210,7 +210,7 @@ def _team(project: str | None, description: str | None, existing: bool, domain: 
             metavar="TYPE",
             help="Its type in the catalog, such as image.",
         ),
-        Option(["--url"], type=_endpoint_url, required=True, metavar="URL", help="Its public endpoint."),
+        Option(["--url"], type=_endpoint_url, required=True, multiple=True, metavar="URL", help="Its public endpoint."),
         *_PLANE_AND_NAMESPACE,
         Option(["--database", "has_database"], is_flag=True, help="Order the database NAME-db too."),
         Option(["--vhost", "has_vhost"], is_flag=True, help="Order the RabbitMQ vhost NAME-bus too."),
@@ -245,6 +245,9 @@ def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: 
     """
     if given["infrastructure_plane"] and not (given["has_database"] or given["has_vhost"]):
         raise click.UsageError("--infrastructure-plane needs --database or --vhost.")
+    if len(given["url"]) > 1:
+        raise click.UsageError("Give --url once. Add other endpoints to catalog.endpoints in the printed order.")
+    (given["url"],) = given["url"]
     given["namespace"] = given["namespace"] or given["name"]
     given["infrastructure_plane"] = given["infrastructure_plane"] or given["plane"]
     from worker.cli.manifests import pod, printing, service
