@@ -14,9 +14,9 @@ from workflows.api.requests import LiveCredential
 
 _GO_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 
-_CACHED_TOKENS = (
+_REMAINING_ACCESS = (
     "Tokens of the old credential may work until the caches of Keystone and the services expire, by default within"
-    " 15 minutes."
+    " 15 minutes. If the cluster was restored, credentials from after its backup still work, and the audit lists them."
 )
 
 
@@ -73,7 +73,7 @@ class CredentialStatus(Model):
             generation=self.generation or 0,
             revoked=self.revoked_generation or 0,
             waits=bool(self.previous_generation),
-            caveat=_CACHED_TOKENS,
+            caveat=_REMAINING_ACCESS,
         )
 
 

@@ -49,7 +49,7 @@ async def restore_after_changes(stage: Stage, shell: Shell, tenants, register, *
     try:
         before = await keystone_rows(stage)
         async with backup.restored(status=status, managers=managers):
-            assert "Now start K-ORC" in await shell.run("c5c3-orders after-restore")
+            assert "Next:" in await shell.run("c5c3-orders after-restore")
         await backup.reconciled()
         assert await keystone_rows(stage) == before
         await disabled.user.says("UserReady", "is disabled in Keystone")

@@ -102,8 +102,8 @@ def print_text(report: Report) -> None:
     out.print(f"Checked {report.objects} objects. {'Would change' if report.dry_run else 'Changed'}:")
     out.print(f"{changes.statuses:>7}  statuses, so that K-ORC sends nothing to Keystone")
     out.print(f"{changes.finalizers:>7}  objects' finalizers, so that K-ORC can remove them")
-    out.print(f"{changes.passwords:>7}  users, to request their next password")
-    out.print(f"{changes.logins:>7}  logins of K-ORC, which stay empty until their orders have checked them")
+    out.print(f"{changes.passwords:>7}  users, which get a new password after the start")
+    out.print(f"{changes.logins:>7}  Secrets, so that K-ORC tries no outdated password")
     _print_entries(
         out,
         "K-ORC had replaced these projects. Each project that is left keeps its roles, so delete it once it is unused:",
@@ -141,4 +141,7 @@ def _next_step(report: Report) -> str:
         return "Then run this command again, before you start K-ORC."
     if report.dry_run:
         return "This was a dry run, so nothing was written."
-    return "Now start K-ORC and c5c3-orders. Once the orders have settled, run `c5c3-orders audit --resync`."
+    return (
+        "Next: repeat each `revoke` that is younger than the backup, and start K-ORC and c5c3-orders."
+        " Once the orders have settled, run `c5c3-orders audit --resync`."
+    )
