@@ -56,7 +56,8 @@ async def test_every_child_is_created_with_its_ownership_labels_and_owner_refere
     meddled, made = Meddled(registered.world.clusters.management), list[Call]()
 
     async def subscribe(call: Call) -> None:
-        if call.method in ("POST", "PATCH") and call.plural not in ("keystoneservices", "events") and not call.sub:
+        can_create = call.method == "POST" or (call.method == "PATCH" and "kind" in call.body)  # unlike a merge patch
+        if can_create and call.plural not in ("keystoneservices", "events") and not call.sub:
             made.append(call)
 
     meddled.before = subscribe

@@ -133,6 +133,7 @@ async def test_due_password_rotation_waits_for_application_credentials_that_are_
         await each.delete()
     uid = (await tenant.world.live(due.ref))["metadata"]["uid"]
     await due["password-v2"].patch({"metadata": {"annotations": {"c5c3.io/order-uid": uid}}})
+    await due["user"].patch({"metadata": {"annotations": {"c5c3.io/keystone-id": (await due.status())["userID"]}}})
     words = 'the scheduled password rotation waits until KeystoneApplicationCredential(s) "a", "b" in'
     with tenant.untouched():
         assert (await due.reads("UserProvisioned", 60, words, due.ref.namespace, "deleted")).status
