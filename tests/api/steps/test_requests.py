@@ -27,6 +27,7 @@ async def test_order_becomes_ready_within_16_api_requests(world: World, cluster:
         [
             f"create projects {world.plane_ns}", f"create leases {world.plane_ns}", f"delete projects {world.plane_ns}",
             f"patch projects {world.plane_ns}", f"update keystoneprojects {world.order_ns}", "patch keystoneprojects",
+            f"patch projects {world.plane_ns}",  # records the id
         ]
     )  # fmt: skip
     assert [one for one in asked if one.code >= 400 and one.verb != "get"] == []

@@ -689,7 +689,7 @@ async def a_registration_of_the_reference(registered: Registered) -> tuple[Order
 @pytest.mark.row("S30")
 @pytest.mark.parametrize("known", [True, False], ids=["with its status", "without its status"])
 @pytest.mark.real_server
-async def test_order_from_cobaltcore_is_taken_over_by_writing_only_owner_references(
+async def test_order_from_cobaltcore_is_taken_over_by_writing_only_metadata(
     registered: Registered, known: bool
 ) -> None:
     """A foreground deletion would remove objects without another owner, even while the order is paused."""
@@ -703,12 +703,18 @@ async def test_order_from_cobaltcore_is_taken_over_by_writing_only_owner_referen
     beside = {f"Secret/{left.p}source", f"PushSecret/{left.p}backup", "ExternalSecret/images-credentials"}
     password = f"Secret/{left.p}password-v1"  # gets the order's uid
     after = await registered.versions()
-    assert {name for name in after if after[name] != before.get(name)} == {*beside, password}
+    managed = {  # these get their Keystone ids
+        f"{kind}/{live['metadata']['name']}": live["metadata"]["generation"]
+        for kind, live in await registered.children()
+        if "resource" in live.get("spec", {})
+    }
+    assert {name for name in after if after[name] != before.get(name)} == {*beside, password, *managed}
+    assert set(managed.values()) == {1}, "a new generation would wake K-ORC"
     kept = await registered.secret(left.plane, f"{left.p}password-v1")
     assert kept == {"password": b64encode(left.password.encode()).decode()}
     asked = writes(await audit.asked(registered.world.plane_ns, registered.world.order_ns))
     assert len([each for each in asked if "keystoneservices/status" in each]) == 1, "our own words"
-    assert len(asked) == 2 + len(beside), asked
+    assert len(asked) == 2 + len(beside) + len(managed), asked
     live = await registered.world.live(ref)
     assert {c["type"]: c["reason"] for c in live["status"]["conditions"]} == {
         "CatalogReady": "CatalogRegistered", "AccountReady": "AccountProvisioned", "Ready": "AllReady",

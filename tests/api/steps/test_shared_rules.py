@@ -83,8 +83,10 @@ async def test_order_from_cobaltcore_is_taken_over_and_can_be_torn_down_while_fr
         assert ((await order["credential-v2"].get())["spec"], await order.delivered.get()) == specs
     if kind == USER:  # its password stays, and gets the order's uid
         password, start = await order["password-v2"].values(), len(tenant.operator.calls)
-        with tenant.untouched("secrets"):
+        with tenant.untouched("secrets", "users"):
             assert await order.reconcile() == READY[kind]
+        user = (await order["user"].get())["metadata"]
+        assert (user["generation"], user["annotations"]["c5c3.io/keystone-id"]) == (1, before["userID"])
         written = [call.name for call in tenant.operator.calls[start:] if call.writes and call.plural == "secrets"]
         assert (written, await order["password-v2"].values()) == ([order["password-v2"].name], password)
         uid = (await world.live(order.ref))["metadata"]["uid"]

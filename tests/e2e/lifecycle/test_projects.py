@@ -59,7 +59,8 @@ async def test_probe_is_created_before_the_project_and_deleted_after_it(real_sta
         for request in requests(real_stack.stack, "management", real_stack.begun)
         if request.name.startswith(order.child) and request.verb not in ("get", "list", "watch")
     ]
-    assert writes == [("create", order.probe), ("patch", order.child), ("delete", order.probe)]
+    record_of_id = ("patch", order.child)
+    assert writes == [("create", order.probe), ("patch", order.child), ("delete", order.probe), record_of_id]
 
 
 async def test_order_on_a_target_cluster_has_its_children_on_the_management_cluster(
