@@ -16,7 +16,7 @@ from workflows.keystone import legacy, projects
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, decide_consumers
 from workflows.keystone.teardown.removal import KORC
-from workflows.keystone.teardown.revocation import revocations, substitutes
+from workflows.keystone.teardown.revocation import replaced_projects, revocations, substitutes
 from workflows.reconcile.naming import CLAIMS, claim_name, keystone_name_key
 from workflows.reconcile.observed import child_of
 
@@ -76,6 +76,7 @@ async def read_joined(ctx: StepContext, projection: Projection) -> None:
     A probe for the assignment refers to these objects, and works only while they exist. So the substitute for a
     missing role or group is read too.
     """
+    await projection.get_missing(*replaced_projects(projection.seen))
     for revoking in revocations(ctx.marks, projection.seen):
         await projection.get_missing(*revoking.joined)
         await projection.get_missing(*substitutes(revoking, {}, projection.seen).values())

@@ -183,7 +183,8 @@ async def test_team_that_is_deleted_right_after_its_restore_leaves_no_user(real_
     assert await real_stack.keystone.users(name=team.name) == []
 
 
-async def test_deleting_the_orders_of_a_replaced_project_leaves_the_former_one_without_roles(real_stack, tenants):
+@pytest.mark.parametrize("revoked", [False, True])
+async def test_deletion_or_revoke_leaves_a_replaced_project_without_roles(real_stack, shell, tenants, revoked):
     team = tenants()
     team.for_group()
     await team.ready()
@@ -193,6 +194,11 @@ async def test_deleting_the_orders_of_a_replaced_project_leaves_the_former_one_w
     async with backup.restored(status=False):
         await real_stack.start(*KORC)
     await team.project.reads("ProjectReady", "ProjectFailed")
+    if revoked:
+        await shell.run("c5c3-orders revoke team-a --yes")
+        assert await real_stack.keystone.assignments(project=former) == []
     await team.remove()
+    for lease in await kube.items(real_stack.stack, "management", LEASES, selector="c5c3.io/lockout"):
+        await real_stack.delete("management", LEASES, lease["metadata"]["namespace"], lease["metadata"]["name"])
     assert await real_stack.keystone.assignments(project=former) == []
     await real_stack.keystone.request("DELETE", f"/projects/{former}")

@@ -192,6 +192,12 @@ def searching_on(assignment: Child, project_id: str) -> tuple[Write, ...]:
     return (annotate(reference_to(assignment), _ON_PROJECT, project_id),)
 
 
+def replaced_projects(seen: Seen) -> list[Body]:
+    """Returns the Projects of the assignments that `searching_on` has marked. Read them before a revocation begins."""
+    marked = (child for child in seen.of_kind(KORC_ROLE_ASSIGNMENT) if _ON_PROJECT in child.metadata.annotations)
+    return [reference(KORC_PROJECT, each.metadata.namespace, each.spec["resource"]["projectRef"]) for each in marked]
+
+
 def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
     """Returns the manifest of the probe that records how to find the child's resource. The caller adds a login."""
     revocable = PROBED[child.kind]
