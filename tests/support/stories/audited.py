@@ -11,7 +11,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from worker.cli.audit import audit, openbao
 from worker.cli.audit.finding import Audited, Problem
-from worker.cli.plane import config, login
+from worker.cli.keystone import config, login
 from worker.cli.reach import Reach, settings
 from workflows.api.kinds import SECRET_STORE
 from workflows.api.requests import RESYNC_REQUESTED

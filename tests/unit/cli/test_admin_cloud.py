@@ -8,8 +8,8 @@ from openstack.config import loader
 
 from deploy.local.authority import authority
 from worker.cli.errors import NotDone
-from worker.cli.plane import authority as bundles
-from worker.cli.plane import config
+from worker.cli.keystone import authority as bundles
+from worker.cli.keystone import config
 
 pytestmark = pytest.mark.filterwarnings("ignore:Support for InfluxDB")
 AUTH = {"auth_url": "https://keystone.example.org/v3", "username": "root", "password": "s3cret", "project_name": "ops"}

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.command_line import closed_port
 from worker.cli.errors import NotDone
-from worker.cli.plane.authority import is_public, needed, whole
+from worker.cli.keystone.authority import is_public, needed, whole
 
 TRUST_STORE = Path(requests.certs.where()).read_text()
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
 from worker.cli.audit.keystone import Grant, KeystoneState
-from worker.cli.plane import login
+from worker.cli.keystone import login
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind

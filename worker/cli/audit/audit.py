@@ -20,8 +20,8 @@ from worker.cli.audit.inventory import Inventory, labelled_as, read_inventory
 from worker.cli.doctor import leftovers
 from worker.cli.doctor.check import CheckState
 from worker.cli.errors import NotDone, complain
-from worker.cli.plane import config, stored
-from worker.cli.plane.config import AdminCloud
+from worker.cli.keystone import config, stored
+from worker.cli.keystone.config import AdminCloud
 from worker.cli.reach import Reach, cause
 from workflows.api import probed
 from workflows.api.controlplane import ControlPlane

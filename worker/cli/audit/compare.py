@@ -15,7 +15,7 @@ from worker.cli.audit import access, imports
 from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
 from worker.cli.audit.keystone import NOUNS, KeystoneState, ToRead
-from worker.cli.plane.lists import Row
+from worker.cli.keystone.lists import Row
 from workflows.access.projects import is_made
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane

@@ -12,7 +12,7 @@ from shlex import quote
 from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Owned
 from worker.cli.audit.keystone import KeystoneState
-from worker.cli.plane.lists import Row
+from worker.cli.keystone.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec

@@ -18,9 +18,8 @@ from activities.clients.kube.clusters import Clusters
 from activities.orders.cluster_names import AnotherName, ClusterNames
 from worker.cli import orders
 from worker.cli.audit.finding import AuditFinding, Problem
-from worker.cli.doctor.check import in_batches
-from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Order, Unread
+from worker.cli.reads import in_batches, planes_of
 from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane

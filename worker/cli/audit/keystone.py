@@ -15,9 +15,9 @@ from functools import partial
 from typing import NamedTuple
 
 from worker.cli.errors import NotDone
-from worker.cli.plane import login
-from worker.cli.plane.config import AdminCloud
-from worker.cli.plane.lists import Cut, Failed, Lists, Row, for_each
+from worker.cli.keystone import login
+from worker.cli.keystone.config import AdminCloud
+from worker.cli.keystone.lists import Cut, Failed, Lists, Row, for_each
 from workflows.reconcile.naming import keystone_name_key
 
 NOUNS = ("project", "user", "service", "endpoint")

@@ -21,7 +21,7 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli.audit.finding import AuditFinding, Compared, Problem
 from worker.cli.audit.inventory import Inventory
 from worker.cli.errors import NotDone
-from worker.cli.plane.lists import for_each
+from worker.cli.keystone.lists import for_each
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS
 from workflows.api.openbao import ENGINE

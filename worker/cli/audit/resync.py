@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterable, Sequence
 from worker.cli.act.annotations import ATTEMPTS, Subject
 from worker.cli.audit.finding import AuditFinding
 from worker.cli.audit.inventory import Inventory
-from worker.cli.doctor.check import in_batches
 from worker.cli.orders import Order
 from worker.cli.reach import Reach, cause
+from worker.cli.reads import in_batches
 from workflows.keystone.findings import has_finding
 
 

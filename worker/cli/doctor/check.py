@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Awaitable, Iterable
+from collections.abc import Awaitable
 from enum import Enum
-from itertools import islice
-from typing import TypeVar
 
 from worker.cli.reach import cause, forbidden
 from workflows.api.meta import Model
 
-T = TypeVar("T")
-_AT_ONCE = 6
 AS_ADMINISTRATOR = "run the doctor as a cluster administrator"
 
 
@@ -58,15 +53,6 @@ def warn(area: str, text: str, remedy: str = "") -> Check:
 
 def fail(area: str, text: str, remedy: str = "") -> Check:
     return Check(area=area, state=CheckState.FAIL, text=text, remedy=remedy)
-
-
-async def in_batches(requests: Iterable[Awaitable[T]]) -> list[T]:
-    """Awaits the requests a few at a time, and returns their results. Hundreds at once would time out."""
-    results: list[T] = []
-    pending = iter(requests)
-    while batch := list(islice(pending, _AT_ONCE)):
-        results += await asyncio.gather(*batch)
-    return results
 
 
 async def guarded(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:

@@ -15,11 +15,11 @@ from typing import NamedTuple
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Unregistered
-from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, in_batches, ok, warn
-from worker.cli.doctor.planes import planes_of
+from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, ok, warn
 from worker.cli.explain.children import resources
 from worker.cli.orders import Order, age
 from worker.cli.reach import cause, forbidden
+from worker.cli.reads import in_batches, planes_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_VHOST, KORC_GROUP, LEASE, Kind
 from workflows.api.meta import Meta

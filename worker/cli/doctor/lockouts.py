@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from activities.clients.kube.cluster import Cluster
 from worker.cli.doctor.check import Check, ok, warn
+from worker.cli.names import place, some
 from worker.cli.orders import age
-from worker.cli.plane.names import place, some
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import LABELS, Lockout, LockoutPhase
 

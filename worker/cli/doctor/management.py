@@ -12,9 +12,10 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
 from worker.cli.doctor import definitions, ready_orders, systems
-from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, in_batches, ok, warn
+from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, warn
 from worker.cli.orders import Order
 from worker.cli.reach import CommandLineSettings
+from worker.cli.reads import in_batches
 from worker.runtime import installation
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (

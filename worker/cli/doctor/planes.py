@@ -17,9 +17,9 @@ from worker.cli.doctor import brokers, spelling, stores, systems
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
 from worker.cli.doctor.stores import AREA, not_ready
 from worker.cli.errors import NotDone
+from worker.cli.keystone import authority, login, stored
+from worker.cli.names import place, some
 from worker.cli.orders import Order
-from worker.cli.plane import authority, login, stored
-from worker.cli.plane.names import place, some
 from worker.cli.reach import cause, forbidden
 from workflows.api import probed
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
@@ -32,11 +32,6 @@ from workflows.keystone import korc
 from workflows.logins.clouds import CACERT
 from workflows.reconcile import settings
 from workflows.reconcile.observed import child_of
-
-
-async def planes_of(clusters: Clusters) -> list[ControlPlane]:
-    listed = (await clusters.management.list(CONTROL_PLANE))["items"]
-    return [ControlPlane.model_validate(raw) for raw in listed]
 
 
 async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:

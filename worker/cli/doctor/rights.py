@@ -17,8 +17,9 @@ import yaml
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import FILES
-from worker.cli.doctor.check import Check, fail, in_batches, ok, warn
+from worker.cli.doctor.check import Check, fail, ok, warn
 from worker.cli.reach import CommandLineSettings
+from worker.cli.reads import in_batches
 from workflows.api.kinds import Kind
 
 AREA = "rights"

@@ -18,8 +18,8 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.openbao.stores import bao_of
 from worker.cli.doctor import systems, versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
+from worker.cli.names import some
 from worker.cli.orders import Order, conditions_of
-from worker.cli.plane.names import some
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET_STORE, STORE_KINDS
 from workflows.api.meta import find

@@ -14,8 +14,8 @@ from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregister
 from worker.cli import orders
 from worker.cli.doctor import management, rights, versions
 from worker.cli.doctor.check import Check, fail, guarded, ok
-from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Listed
+from worker.cli.reads import planes_of
 from workflows.api.controlplane import ControlPlane
 from workflows.declaration.kind import Registry
 

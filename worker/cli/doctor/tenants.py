@@ -10,8 +10,8 @@ from activities.clients.kube.clusters import Clusters
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
+from worker.cli.names import some
 from worker.cli.orders import Order
-from worker.cli.plane.names import some
 from worker.cli.reach import Reach, forbidden
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.reconcile.naming import WATCHER_LEASE

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 
 from worker.cli.doctor.check import Check, warn
 from worker.cli.explain.remedies import remedy
+from worker.cli.names import some
 from worker.cli.orders import Order, conditions_of
-from worker.cli.plane.names import some
 from workflows.api.kinds import KORC_GROUP
 from workflows.api.requests import ROTATE, ROTATE_NOW
 from workflows.declaration.kind import OrderKind, Registry

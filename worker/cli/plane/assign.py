@@ -21,10 +21,11 @@ from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import show
 from worker.cli.arguments import Assignment, ProjectName
 from worker.cli.errors import NotDone, complain, plain
-from worker.cli.plane import login, projects, roles, stored
+from worker.cli.keystone import login, stored
+from worker.cli.keystone.lists import Failed, Lists
+from worker.cli.names import place, some
+from worker.cli.plane import projects, roles
 from worker.cli.plane.consents import Change, Consents, Effect
-from worker.cli.plane.lists import Failed, Lists
-from worker.cli.plane.names import place, some
 from worker.cli.reach import Reach, cause, settings
 from worker.settings import BadSettings
 from workflows.api import probed

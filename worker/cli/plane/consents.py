@@ -10,7 +10,7 @@ from typing import Any
 
 from worker.cli.arguments import Assignment, GroupName, ProjectName
 from worker.cli.errors import NotDone
-from worker.cli.plane.names import place
+from worker.cli.names import place
 from workflows.api.controlplane import DEFAULT_DOMAIN
 from workflows.api.meta import Model
 from workflows.reconcile.naming import keystone_name_key

@@ -21,13 +21,14 @@ from urllib.parse import urlsplit
 from activities.clients.kube.cluster import Object
 from worker.cli.arguments import Assignment
 from worker.cli.errors import NotDone, complain
+from worker.cli.keystone import authority, config, login
+from worker.cli.keystone.authority import Authority
+from worker.cli.keystone.config import AdminCloud
+from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, Admin
 from worker.cli.manifests import printing
-from worker.cli.plane import authority, config, login, roles
-from worker.cli.plane.authority import Authority
-from worker.cli.plane.config import AdminCloud
+from worker.cli.names import place
+from worker.cli.plane import roles
 from worker.cli.plane.consents import Consents
-from worker.cli.plane.login import RESTRICTED, UNRESTRICT, Admin
-from worker.cli.plane.names import place
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Meta

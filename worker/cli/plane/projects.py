@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from worker.cli.arguments import ProjectName
 from worker.cli.errors import NotDone, complain
-from worker.cli.plane.lists import Lists, Row
+from worker.cli.keystone.lists import Lists, Row
 from workflows.api.controlplane import ControlPlane
 from workflows.keystone.projects import is_reserved
 from workflows.keystone.provision.adoption import is_tag

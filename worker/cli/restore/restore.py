@@ -14,9 +14,9 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.checks import renewal
 from worker.cli import show
-from worker.cli.doctor.check import in_batches
 from worker.cli.errors import NotDone, complain
 from worker.cli.reach import Reach
+from worker.cli.reads import in_batches
 from worker.cli.restore import finalizers, logins, report, statuses
 from worker.cli.restore.inventory import Inventory
 from workflows.api.child import Child

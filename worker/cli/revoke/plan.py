@@ -15,7 +15,7 @@ from activities.clients.kube.cluster import Cluster
 from activities.lockout.owners import find_orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone
-from worker.cli.plane.names import place, some
+from worker.cli.names import place, some
 from worker.cli.revoke.projects import Project, read_projects
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE

@@ -11,7 +11,7 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.neighbours import list_beside_planes
 from worker.cli.errors import complain
-from worker.cli.plane.names import place
+from worker.cli.names import place
 from workflows.access import projects
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT

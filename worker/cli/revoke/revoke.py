@@ -19,7 +19,7 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli import show
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone, complain, plain
-from worker.cli.plane.names import place
+from worker.cli.names import place
 from worker.cli.reach import Reach
 from worker.cli.revoke.plan import Plan, elsewhere, plans
 from worker.cli.revoke.projects import Project

@@ -14,9 +14,9 @@ from keystoneauth1.identity import v3
 from keystoneauth1.session import Session
 
 from worker.cli.errors import NotDone
-from worker.cli.plane.authority import Verifying
-from worker.cli.plane.config import INTERFACES, AdminCloud
-from worker.cli.plane.loader import QUOTE
+from worker.cli.keystone.authority import Verifying
+from worker.cli.keystone.config import INTERFACES, AdminCloud
+from worker.cli.keystone.loader import QUOTE
 
 _SECONDS = 20
 _NAME_CA = "name its CA in OS_CACERT, because a plane verifies it even with verify: false"

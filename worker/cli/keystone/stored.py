@@ -11,8 +11,8 @@ import yaml
 
 from activities.clients.kube.cluster import Cluster
 from worker.cli.errors import NotDone
-from worker.cli.plane import config
-from worker.cli.plane.config import AdminCloud
+from worker.cli.keystone import config
+from worker.cli.keystone.config import AdminCloud
 from workflows.api import probed
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE, SECRET

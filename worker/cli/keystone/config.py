@@ -15,8 +15,8 @@ from openstack.config.cloud_region import CloudRegion
 from openstack.exceptions import ConfigException
 
 from worker.cli.errors import NotDone
-from worker.cli.plane import authority
-from worker.cli.plane.loader import QUOTE, Loader
+from worker.cli.keystone import authority
+from worker.cli.keystone.loader import QUOTE, Loader
 
 _AUTH = (
     "auth_url", "username", "user_id", "password", "user_domain_name", "user_domain_id",
