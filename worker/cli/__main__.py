@@ -20,6 +20,7 @@ from worker.cli import FILES, arguments, resolve, verbs
 from worker.cli.errors import NotDone
 from worker.cli.manifests.commands import install, new
 from worker.cli.plane.group import plane
+from worker.cli.selftest.command import selftest
 from worker.cli.verbs import PLACE, TIMEOUT, MainGroup, Verb, output
 from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 
@@ -207,6 +208,7 @@ _FOR_PLATFORM_TEAMS = (
             output("wide"),
         ],
     ),
+    selftest,
     Verb(
         "audit",
         "Compare Keystone and OpenBao with the orders. Neither is changed.\n\nOpenBao is reached as `bao` reaches it,"

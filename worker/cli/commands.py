@@ -34,6 +34,7 @@ _FUNCTIONS = {
     "unpause": "act.pause:unpause",
     "revoke": "revoke.revoke:run",
     "doctor": "doctor.doctor:run",
+    "selftest": "selftest.selftest:run",
     "audit": "audit.audit:run",
     "after-restore": "restore.restore:run",
 }

@@ -25,7 +25,7 @@ MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
 
 
 async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
-    data = await _delivered(reach, ref)
+    data = await delivered(reach, ref)
     chosen = key or next((name for name in MAIN_KEYS if name in data), "")
     keys = ", ".join(sorted(data))
     if not chosen:
@@ -42,7 +42,7 @@ async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
     return 0
 
 
-async def _delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
+async def delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
     """Returns the data of the order's Secret, in base64. Raises NotDone if the order has delivered none."""
     kind = reach.registry[ref.kind]
     name = delivered_name(ref)

@@ -148,7 +148,7 @@ async def run(reach: Reach, *, ref: OrderRef, timeout: float, now: bool, output:
     if reach.registry[ref.kind].credential is None:
         others = ", ".join(kind.name for kind in reach.registry if kind.credential)
         raise NotDone(f"a {ref.kind} has no credential to rotate. These kinds have one: {others}", 2)
-    result = await _rotate(reach, ref, timeout, now=now)
+    result = await rotate(reach, ref, timeout, now=now)
     if output in show.DATA:
         show.data(result, output)
     else:
@@ -162,7 +162,7 @@ async def refresh(reach: Reach, *, ref: OrderRef, timeout: float, output: str) -
     return await run(reach, ref=ref, timeout=timeout, now=False, output=output)
 
 
-async def _rotate(reach: Reach, ref: OrderRef, seconds: float, *, now: bool) -> RotationResult | RefreshResult:
+async def rotate(reach: Reach, ref: OrderRef, seconds: float, *, now: bool) -> RotationResult | RefreshResult:
     """Requests the next credential. Raises NotDone."""
     # Whether Temporal's update `rotate` can stand in for the annotation. It has no equivalent of `--now`.
     has_update = reach.registry[ref.kind].rotation is not None and not now

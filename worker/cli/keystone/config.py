@@ -60,7 +60,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
     cloud, source = _cloud(name or os.environ.get("OS_CLOUD", "").strip() or None)
     config = cloud.config
     given = _auth(config)
-    auth_url = _versioned(given.pop("auth_url", ""))
+    auth_url = versioned(given.pop("auth_url", ""))
     type_ = config.get("auth_type") or "password"
     if type_ not in _TYPES:
         raise NotDone(f"a plane cannot use the auth_type {type_}: give it a password or an application credential")
@@ -90,7 +90,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
 def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
     """Returns the login of one cloud in a Secret's clouds.yaml. Its paths, plugins and profiles are ignored."""
     auth = _auth(entry)
-    auth_url = _versioned(auth.pop("auth_url", ""))
+    auth_url = versioned(auth.pop("auth_url", ""))
     return AdminCloud(auth_url, {**auth, **_default_domains(auth, entry)}, region="", interface="", ca_file=ca_file)
 
 
@@ -217,7 +217,7 @@ def _with_secret(auth: dict[str, str]) -> dict[str, str]:
     return {**auth, "password": getpass.getpass("The admin's password: ")}
 
 
-def _versioned(url: str) -> str:
+def versioned(url: str) -> str:
     """Returns Keystone's URL with the path ending in /v3. Raises NotDone if it is no such URL."""
     try:
         parts = urlsplit(url.strip())

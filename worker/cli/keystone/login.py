@@ -32,6 +32,14 @@ INACTIVITY = (
 )
 
 
+class Refused(NotDone):
+    """Keystone itself has refused the login. A proxy's 401 or 404 is another error."""
+
+
+class Unanswered(NotDone):
+    """The address of Keystone cannot be reached."""
+
+
 @dataclass(frozen=True)
 class Admin:
     """The admin as Keystone names it.
@@ -138,8 +146,13 @@ def is_restricted(token: AccessInfoV3) -> bool:
         return False
 
 
-def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, AccessInfoV3]:
-    """Logs in, or raises NotDone. The certificate is verified even with `verify: false`, as K-ORC will verify it."""
+def connect(
+    cloud: AdminCloud, seconds: float = _SECONDS, *, if_untrusted: str = _NAME_CA
+) -> tuple[Session, AccessInfoV3]:
+    """Logs in, or raises NotDone. The certificate is verified even with `verify: false`, as K-ORC will verify it.
+
+    if_untrusted  the remedy for a certificate that fails
+    """
     plugin = _plugin(cloud)
     url = cloud.auth_url
     session = Session(plugin, verify=cloud.ca_file or True, timeout=seconds)
@@ -147,20 +160,31 @@ def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, Acce
     try:
         return session, cast(AccessInfoV3, plugin.get_access(session))
     except exceptions.SSLError as error:
-        raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {_NAME_CA}") from None
+        raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {if_untrusted}") from None
     except exceptions.ConnectionError as error:
-        raise NotDone(f"Keystone at {url} does not answer: {_cause(error)}") from None
+        raise Unanswered(f"Keystone at {url} does not answer: {_cause(error)}") from None
     except exceptions.MissingAuthMethods:
         raise NotDone("Keystone requires a second factor for this user: use an application credential") from None
     except exceptions.HttpError as error:
-        if error.http_status == 401 or "application credential" in str(error.message).lower():
+        if _is_keystones_refusal(error):
             checks = "user, password, project and domains" if cloud.has_password else "the application credential"
             if cloud.has_password and cloud.source:
                 checks += f", and {QUOTE}"  # YAML and the shell both cut an unquoted password at ` #`
-            raise NotDone(f"Keystone at {url} refuses the login: check {checks}") from None
+            raise Refused(f"Keystone at {url} refuses the login: check {checks}") from None
         raise NotDone(f"{url} answers the login with {error.http_status}: is it Keystone's address?") from None
     except (exceptions.ClientException, KeyError):
         raise NotDone(f"{url} answers the login without a token: is it Keystone's address?") from None
+
+
+def _is_keystones_refusal(error: exceptions.HttpError) -> bool:
+    """True for a 401, or the 404 for an unknown application credential, with the body of Keystone's errors."""
+    try:
+        body = error.response.json()["error"] if error.response is not None else {}
+        is_keystones = body["code"] == error.http_status and "title" in body
+        names_credential = "application credential" in str(body["message"]).lower()
+    except (ValueError, LookupError, TypeError):
+        return False
+    return is_keystones and (error.http_status == 401 or (error.http_status == 404 and names_credential))
 
 
 def _plugin(cloud: AdminCloud) -> v3.Auth:

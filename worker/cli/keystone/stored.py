@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from base64 import b64decode
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
 from tempfile import NamedTemporaryFile
 
 import yaml
@@ -28,22 +28,28 @@ async def record_of(management: Cluster, plane: ControlPlane) -> probed.ProbedLo
 
 @asynccontextmanager
 async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator[AdminCloud]:
-    """Yields the login that K-ORC uses for the plane, with its CA in a temporary file. Raises NotDone."""
+    """Yields the login that K-ORC uses for the plane. Raises NotDone."""
     name = plane.managed_cred_ref["secretName"]
     secret = await management.get(SECRET, plane.namespace, name)
     if secret is None:
         raise NotDone(f"its Secret {name} does not exist: log in with --os-cloud")
-    data = {key: b64decode(value) for key, value in (secret.get("data") or {}).items()}
+    with cloud_in(secret.get("data") or {}, plane.cloud_name) as cloud:
+        yield cloud
 
+
+@contextmanager
+def cloud_in(encoded: Mapping[str, str], cloud_name: str) -> Iterator[AdminCloud]:
+    """Yields the login in a Secret's data, with its CA in a temporary file. Raises NotDone."""
+    data = {key: b64decode(value) for key, value in encoded.items()}
     with NamedTemporaryFile(suffix=".crt") as authority:
         authority.write(data.get(CACERT, b""))
         authority.flush()
-        yield config.of_entry(_entry(data, plane), authority.name if data.get(CACERT) else "")
+        yield config.of_entry(_entry(data, cloud_name), authority.name if data.get(CACERT) else "")
 
 
-def _entry(data: dict[str, bytes], plane: ControlPlane) -> dict[str, object]:
-    """Returns the plane's cloud from clouds.yaml. The parser's error is dropped, because it may quote the password."""
+def _entry(data: dict[str, bytes], cloud_name: str) -> dict[str, object]:
+    """Returns one cloud from clouds.yaml. The parser's error is dropped, because it may quote the password."""
     try:
-        return dict(yaml.safe_load(data[DOCUMENT])["clouds"][plane.cloud_name])
+        return dict(yaml.safe_load(data[DOCUMENT])["clouds"][cloud_name])
     except (yaml.YAMLError, KeyError, TypeError, ValueError):
-        raise NotDone(f"its Secret has no clouds.yaml with the cloud {plane.cloud_name!r}") from None
+        raise NotDone(f"its Secret has no clouds.yaml with the cloud {cloud_name!r}") from None

@@ -92,8 +92,21 @@ def _mount_path(text: str) -> PurePosixPath:
     return PurePosixPath(text)
 
 
+def roles_of(given: Sequence[Sequence[str]]) -> list[str]:
+    """Returns the roles that the option `ROLES` names, or the default."""
+    return _flat(given) or ["member"]
+
+
+ROLES = Option(
+    ["--role", "roles"],
+    type=_items,
+    multiple=True,
+    metavar="NAME",
+    help="A role on the project. Default: member. Repeatable.",
+)
+PLANE = Option(["--plane"], type=_plane, required=True, metavar="NAMESPACE/NAME", help="The ControlPlane.")
 _PLANE_AND_NAMESPACE = (
-    Option(["--plane"], type=_plane, required=True, metavar="NAMESPACE/NAME", help="The ControlPlane."),
+    PLANE,
     Option(["-n", "--namespace"], type=arguments.object_name, metavar="NAME", help="Of the orders. Default: NAME."),
     Option(["--with-namespace"], is_flag=True, help="Print the Namespace too."),
 )
@@ -153,13 +166,7 @@ def new() -> None:
             metavar="DOMAIN",
             help="The existing project's domain. Default: the plane's.",
         ),
-        Option(
-            ["--role", "roles"],
-            type=_items,
-            multiple=True,
-            metavar="NAME",
-            help="A role on the project. Default: member. Repeatable.",
-        ),
+        ROLES,
         Option(
             ["--group", "groups"],
             type=arguments.group_name,
@@ -192,7 +199,7 @@ def _team(project: str | None, description: str | None, existing: bool, domain: 
         "deletionPolicy": None if existing else "Retain",
     }
     given["namespace"] = given["namespace"] or given["name"]
-    given["roles"] = _flat(given["roles"]) or ["member"]
+    given["roles"] = roles_of(given["roles"])
     given["groups"] = list(dict.fromkeys(given["groups"]))
     from worker.cli.manifests import team
 

@@ -27,7 +27,20 @@ def manifests(
     kubeconfig: Path | None,
     context: str | None,
 ) -> str:
-    """Returns the YAML. Raises NotDone.
+    """Returns the YAML. Raises NotDone."""
+    orders = orders_of(name, namespace, plane, project, roles, groups)
+    return printing.orders_yaml(orders, kubeconfig, context, with_namespace=with_namespace)
+
+
+def orders_of(
+    name: str,
+    namespace: str,
+    plane: tuple[str, str],
+    project: Object,
+    roles: Sequence[str],
+    groups: Sequence[GroupName] = (),
+) -> list[Object]:
+    """Returns the team's orders, each after those that it needs. Raises NotDone.
 
     plane    its namespace and name
     project  the KeystoneProject's spec, without the plane
@@ -49,7 +62,7 @@ def manifests(
             spec = {"group": named, "projectRef": {"name": name}, "role": role}
             orders.append(order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _joined(name, group.name, group.domain, role), spec))
     _check_names(orders)
-    return printing.orders_yaml(orders, kubeconfig, context, with_namespace=with_namespace)
+    return orders
 
 
 def _joined(*parts: str) -> str:

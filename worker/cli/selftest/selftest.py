@@ -1,0 +1,177 @@
+"""The steps of the self-test, and their report.
+
+A failure or a signal ends the test early, but the team is deleted in any case. Only a second signal ends that.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import time
+from collections.abc import Awaitable, Callable, Sequence
+
+from worker.cli import credentials, show
+from worker.cli.act import rotate
+from worker.cli.errors import NotDone, complain, plain
+from worker.cli.keystone import config
+from worker.cli.reach import Reach, cause
+from worker.cli.selftest.logins import Login
+from worker.cli.selftest.team import LABEL, Team
+from workflows.api.meta import Model
+
+_INTERRUPTED = 130
+
+
+class Step(Model):
+    """The result of one step. `remedy` is empty if it has passed, or if `message` has the remedy."""
+
+    name: str
+    passed: bool
+    seconds: float
+    message: str
+    remedy: str = ""
+
+
+class SelfTested(Model):
+    """The result of `selftest`. `left` names the orders that may still exist."""
+
+    passed: bool
+    team: str
+    steps: tuple[Step, ...]
+    left: tuple[str, ...]
+
+
+class _Test:
+    """The steps. Each returns the fact that it has shown, or raises an error."""
+
+    def __init__(self, reach: Reach, team: Team, roles: Sequence[str], auth_url: str, seconds: float) -> None:
+        self._reach = reach
+        self._team = team
+        self._roles = roles
+        self._auth_url = auth_url
+        self._seconds = seconds
+        self._logins: list[Login] = []
+
+    async def order(self) -> str:
+        await self._team.order(self._seconds)
+        return f"the {len(self._team.uids)} orders of {self._team.name} are Ready"
+
+    async def log_in(self) -> str:
+        data = await credentials.delivered(self._reach, self._team.credential)
+        login = Login(data, self._team.name, self._auth_url)
+        token = await login.token()
+        if token.project_name != self._team.name:
+            raise NotDone(f"the token is for the project {token.project_name!r}, and not for {self._team.name}")
+        granted = {role.casefold() for role in token.role_names or ()}
+        if missing := [role for role in self._roles if role.casefold() not in granted]:
+            raise NotDone(f"the token lacks the role {missing[0]!r}")
+        self._logins.append(login)
+        return f"Keystone accepts the delivered credential, as {', '.join(self._roles)}"
+
+    async def rotate(self) -> str:
+        result = await rotate.rotate(self._reach, self._team.credential, self._seconds, now=True)
+        if isinstance(result, rotate.RotationResult) and not result.rotated.delivered:
+            raise NotDone(f"{result.order} has no new credential: {result.rotated.waits_on}")
+        await self.log_in()
+        await self._logins[0].wait_until_refused(self._seconds)
+        return "Keystone accepts the new credential, and refuses the old one"
+
+    async def delete(self) -> str:
+        await self._team.delete(self._seconds)
+        return f"the orders of {self._team.name} are gone"
+
+    async def check_refusal(self) -> str:
+        await self._logins[-1].wait_until_refused(self._seconds)
+        return "Keystone refuses the last credential"
+
+
+class _Report:
+    """Runs steps and collects their results. With `prints`, each result is printed at once."""
+
+    def __init__(self, *, prints: bool) -> None:
+        self.steps: list[Step] = []
+        self.is_interrupted = False
+        self._prints = prints
+
+    @property
+    def has_passed(self) -> bool:
+        return all(step.passed for step in self.steps)
+
+    async def run(self, name: str, action: Callable[[], Awaitable[str]], *, cleans_up: bool = False) -> None:
+        """Runs the step, unless an earlier one has failed. One that `cleans_up` runs anyway."""
+        if not (self.has_passed or cleans_up):
+            return
+        began = time.monotonic()
+        task = asyncio.ensure_future(action())
+        for number in (signal.SIGINT, signal.SIGTERM):
+            asyncio.get_running_loop().add_signal_handler(number, self._interrupt, task, cleans_up)
+        passed = False
+        advice: list[str] = []
+        try:
+            message = await task
+            passed = True
+        except asyncio.CancelledError:
+            message = "interrupted"
+        except NotDone as error:
+            message, *advice = error.lines
+        except Exception as error:
+            message = cause(error)
+        seconds = round(time.monotonic() - began, 1)
+        step = Step(name=name, passed=passed, seconds=seconds, message=message, remedy=" ".join(advice))
+        self.steps.append(step)
+        if self._prints:
+            _print(step)
+
+    def _interrupt(self, task: asyncio.Future[str], cleans_up: bool) -> None:
+        if self.is_interrupted or not cleans_up:
+            task.cancel()
+        if not self.is_interrupted:
+            self.is_interrupted = True
+            complain("deleting the team first. A second Ctrl-C may leave its orders behind")
+
+
+def _print(step: Step) -> None:
+    columns = f"{'ok' if step.passed else 'fail':<6}{step.name:<8}{step.seconds:>5.1f} s  "
+    print(columns + plain(step.message), flush=True)
+    if step.remedy:
+        print(f"{' ' * len(columns)}-> {plain(step.remedy)}", flush=True)
+
+
+async def run(
+    reach: Reach,
+    *,
+    namespace: str,
+    plane: tuple[str, str],
+    roles: Sequence[str],
+    auth_url: str | None,
+    timeout: float,
+    output: str,
+) -> int:
+    try:
+        address = config.versioned(auth_url) if auth_url is not None else ""
+    except NotDone:
+        raise NotDone("--auth-url must be an address such as https://keystone.example.com:5000/v3", 2) from None
+    team = Team(reach, (await reach.clusters()).management, namespace, plane, roles)
+    test = _Test(reach, team, roles, address, timeout)
+    report = _Report(prints=output not in show.DATA)
+    try:
+        await report.run("order", test.order)
+        await report.run("login", test.log_in)
+        await report.run("rotate", test.rotate)
+    finally:  # printing fails if a pipe was closed
+        if team.uids:
+            await report.run("delete", test.delete, cleans_up=True)
+    if not report.is_interrupted:
+        await report.run("refusal", test.check_refusal)
+
+    passed = report.has_passed and not report.is_interrupted
+    left = tuple(ref.workflow_id for ref in team.uids)
+    if output in show.DATA:
+        show.data(SelfTested(passed=passed, team=team.name, steps=tuple(report.steps), left=left), output)
+    if left:
+        kinds = ",".join(dict.fromkeys(reach.kinds[ref.kind].plural for ref in team.uids))
+        complain(f"these orders may be left: {', '.join(left)}")
+        complain(f"to finish their deletion: kubectl -n {namespace} delete {kinds} -l {LABEL}={team.name}")
+    if report.is_interrupted:
+        return _INTERRUPTED
+    return 0 if passed else 1

@@ -1,0 +1,177 @@
+"""The orders of one self-test. Each is known by its uid, so that no other order of the same name is deleted."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import time
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from worker.cli import orders
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.errors import NotDone, complain
+from worker.cli.explain.remedies import Remedy, remedy
+from worker.cli.manifests.team import orders_of
+from worker.cli.orders import Order
+from worker.cli.reach import Reach
+from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL
+from workflows.reconcile import gates
+from workflows.reconcile.order import OrderRef
+
+LABEL = "c5c3.io/selftest"
+_POLL_SECONDS = 0.3
+_QUIET_SECONDS = 10
+_NO_WORKER = "Run `c5c3-orders doctor` as an administrator. It checks that the worker and the watcher run."
+
+
+class Team:
+    """A project, a user, its roles and an application credential under a random name.
+
+    uids  the orders that may exist, each after those that it needs. A uid is empty if the creation had no answer
+    """
+
+    def __init__(
+        self, reach: Reach, cluster: Cluster, namespace: str, plane: tuple[str, str], roles: Sequence[str]
+    ) -> None:
+        self.name = f"selftest-{secrets.token_hex(4)}"
+        self.credential = OrderRef(
+            kind=KEYSTONE_APPLICATION_CREDENTIAL.kind, cluster="", namespace=namespace, name=self.name
+        )
+        self.uids: dict[OrderRef, str] = {}
+        self._manifests = orders_of(self.name, namespace, plane, {"deletionPolicy": "Delete"}, roles)
+        self._kinds = reach.kinds
+        self._cluster = cluster
+        self._creation: asyncio.Task[None] | None = None
+
+    async def order(self, seconds: float) -> None:
+        """Creates the orders and waits until all are Ready. Raises NotDone or ClusterError."""
+        for manifest in self._manifests:
+            # The API server may still create the order after Ctrl-C, so `delete` waits for its answer.
+            self._creation = asyncio.create_task(self._create(manifest))
+            await asyncio.shield(self._creation)
+        async with _waiting("Ready", seconds) as wait:
+            while True:
+                async with wait.attempt():
+                    existing = await self._read_all()
+                    if len(existing) < len(self._manifests):
+                        raise NotDone(f"an order of {self.name} was deleted by somebody else")
+                    unready = [order for order in existing if not order.ready]
+                    if not unready:
+                        return
+                    if refused := next(filter(_is_refused, unready), None):
+                        raise NotDone(_cause(refused), more=_advice(refused))
+                    wait.blame(unready[0])
+
+    async def delete(self, seconds: float) -> None:
+        """Deletes the orders and waits until all are gone. Raises NotDone or ClusterError."""
+        async with _waiting("deleted", seconds) as wait:
+            if self._creation is not None:
+                await asyncio.gather(self._creation, return_exceptions=True)
+            while self.uids:
+                async with wait.attempt():
+                    existing = await self._read_all()
+                    if existing:
+                        wait.blame(existing[-1])  # it holds the others
+                    for order in reversed(existing):
+                        if not order.deleting:
+                            await self._cluster.delete(self._kinds[order.kind], order.namespace, order.name, order.uid)
+
+    async def _create(self, manifest: Object) -> None:
+        ref = OrderRef(kind=manifest["kind"], cluster="", **manifest["metadata"])
+        labelled = {**manifest, "metadata": {**manifest["metadata"], "labels": {LABEL: self.name}}}
+        self.uids[ref] = ""
+        try:
+            created = await self._cluster.create(self._kinds[ref.kind], labelled)
+        except ClusterError as error:
+            if not error.transient:  # it was refused, so it does not exist
+                del self.uids[ref]
+            raise
+        self.uids[ref] = created["metadata"]["uid"]
+
+    async def _read_all(self) -> list[Order]:
+        """Returns the orders that still exist, and removes the others from `uids`."""
+        existing = []
+        for ref, uid in list(self.uids.items()):
+            kind = self._kinds[ref.kind]
+            raw = await self._cluster.get(kind, ref.namespace, ref.name)
+            if raw is not None and self._is_ours(raw["metadata"], uid):
+                existing.append(orders.order_of(kind, MANAGEMENT, raw))
+            else:
+                del self.uids[ref]
+        return existing
+
+    def _is_ours(self, metadata: Object, uid: str) -> bool:
+        if uid:
+            return bool(metadata["uid"] == uid)
+        return (metadata.get("labels") or {}).get(LABEL) == self.name
+
+
+class _Wait:
+    """The current obstacle of a wait. Once the wait is long, each new obstacle is printed on stderr."""
+
+    def __init__(self) -> None:
+        self.cause = "the API server does not answer"
+        self.advice: list[str] = []
+        self._began = time.monotonic()
+        self._printed = ""
+
+    def blame(self, order: Order) -> None:
+        self.cause = _cause(order)
+        self.advice = _advice(order)
+
+    @asynccontextmanager
+    async def attempt(self) -> AsyncIterator[None]:
+        """Pauses after the block. A transient error of the block becomes the obstacle."""
+        try:
+            yield
+        except ClusterError as error:
+            if not error.transient:
+                raise
+            self.cause = str(error)
+            self.advice = []
+        if time.monotonic() - self._began > _QUIET_SECONDS and self.cause != self._printed:
+            self._printed = self.cause
+            complain(f"waiting: {self.cause}")
+        await asyncio.sleep(_POLL_SECONDS)
+
+
+@asynccontextmanager
+async def _waiting(goal: str, seconds: float) -> AsyncIterator[_Wait]:
+    """Limits the block to `seconds`, and then raises NotDone with the last obstacle."""
+    wait = _Wait()
+    try:
+        async with asyncio.timeout(seconds):
+            yield wait
+    except TimeoutError:
+        raise NotDone(f"not {goal} after {seconds:g} s. {wait.cause}", more=wait.advice) from None
+
+
+def _cause(order: Order) -> str:
+    return f"{order.ref.workflow_id}: {order.cause}"
+
+
+def _remedy(order: Order) -> Remedy | None:
+    for condition in orders.conditions_of(order.raw):
+        if condition.reason == order.reason:
+            return remedy(order.kind, condition.type, condition.reason)
+    return None
+
+
+def _advice(order: Order) -> list[str]:
+    entry = _remedy(order)
+    if entry is None:  # no worker has reported on the order, or on its deletion
+        return [_NO_WORKER]
+    if entry.in_message or not entry.help:
+        return []
+    return [entry.for_order(order.ref, order.control_plane)]
+
+
+def _is_refused(order: Order) -> bool:
+    """True if waiting is useless, because the plane does not exist or does not consent."""
+    if order.reason in (gates.CONTROL_PLANE_NOT_FOUND, gates.ACCESS_REVOKED):
+        return True
+    entry = _remedy(order)
+    return entry is not None and entry.frozen
