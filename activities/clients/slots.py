@@ -29,17 +29,17 @@ SLOW_SECONDS = 2.0
 class Running:
     """A running activity, as `activities.step.window` counts it.
 
-    weight      how many steps it counts as; 0 if it only reads
+    writes      False if it only reads
     stalled_by  one function for each backend that it has used, which returns True while that backend holds it up
     """
 
-    weight: int = 0
+    writes: bool = False
     stalled_by: set[Callable[[Running], bool]] = field(default_factory=set)
 
     @property
-    def load(self) -> int:
-        """The weight, or 0 while the activity only waits for a backend that does not respond."""
-        return 0 if any(stalls(self) for stalls in self.stalled_by) else self.weight
+    def counts(self) -> bool:
+        """True if the activity writes, unless it only waits for a backend that does not respond."""
+        return self.writes and not any(stalls(self) for stalls in self.stalled_by)
 
 
 class _Backend:
@@ -97,11 +97,11 @@ class Backends:
         return running
 
 
-def writing(*, removal: bool = False) -> None:
-    """Marks the current activity as a step that writes. A removal counts twice, because it undoes several steps."""
+def writing() -> None:
+    """Marks the current activity as a step that writes."""
     if current := _activity.get(None):
         _, running = current
-        running.weight = 2 if removal else 1
+        running.writes = True
 
 
 def _lookup(name: str) -> tuple[_Backend, Running]:

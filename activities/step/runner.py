@@ -149,7 +149,7 @@ class StepRunner:
     async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:
         """Returns the context with a write guard, unless the order is paused. The deadline counts from this call."""
         begun = time.monotonic()
-        slots.writing(removal=deleting)
+        slots.writing()
         ctx = await self._context(inputs)
         if inputs.order.paused:
             return ctx

@@ -115,7 +115,7 @@ class Window(CustomSlotSupplier, Interceptor):
     def _has_room(self) -> bool:
         # A slot that is reserved for a request to Temporal counts, because it may get a step that writes.
         awaiting_task = len(self._reserved) - len(self._running)
-        load = awaiting_task + sum(running.load for running in self._running)
+        load = awaiting_task + sum(running.counts for running in self._running)
         return len(self._reserved) < self.slots and load < self.size
 
 
