@@ -218,7 +218,7 @@ class Engine:
             *,
             irrelevant_when_ready: bool = False,
             origin: Hashable | None = None,
-            can_wait: bool = False,
+            may_wait: bool = False,
         ) -> None:
             affected = list(orders)
             self.queue.enqueue(
@@ -226,7 +226,7 @@ class Engine:
                 of_child=source.is_child,
                 irrelevant_when_ready=irrelevant_when_ready,
                 origin=origin,
-                can_wait=can_wait,
+                may_wait=may_wait or source.is_child,
             )
             if source.is_child:
                 self._lockouts.children_changed(affected)

@@ -40,7 +40,7 @@ class Enqueue(Protocol):
         *,
         irrelevant_when_ready: bool = False,
         origin: Hashable | None = None,
-        can_wait: bool = False,
+        may_wait: bool = False,
     ) -> None: ...
 
 
@@ -141,19 +141,30 @@ class EventHandler:
             terminating = {**body, "metadata": {**body["metadata"], "deletionTimestamp": True}}
             event = self._parsed(terminating) or event
             self._enqueue(
-                self._handle_gone(event), irrelevant_when_ready=self._source.irrelevant_when_ready(terminating)
+                self._handle_gone(event),
+                irrelevant_when_ready=self._source.irrelevant_when_ready(terminating),
+                may_wait=self._source.is_order,
             )
             return
         before = self._snapshots.get(event.key)
+        may_wait = self._begins_or_ends_order(event, before)
         orders = self._handle_present(event)
         # A routine event, such as a status that turns healthy, may be dropped later if the order is Ready by then.
         if is_routine(type_, body, before, self._snapshots.get(event.key)) and not self._is_undeclared(event):
             origin = (self._source.kind, self._cluster, *event.key)
-            self._enqueue(orders, irrelevant_when_ready=self._source.irrelevant_when_ready(body), origin=origin)
+            self._enqueue(
+                orders, irrelevant_when_ready=self._source.irrelevant_when_ready(body), origin=origin, may_wait=may_wait
+            )
         else:
-            self._enqueue(orders)
+            self._enqueue(orders, may_wait=may_wait)
         if waiting := self._orders(event.key, lambda: self._source.awaited_by(self._cluster, body, self._index)):
             self._enqueue(waiting)
+
+    def _begins_or_ends_order(self, event: _Event, before: Snapshot | None) -> bool:
+        """True for an order's creation or deletion. Any other edit may be a request, such as for a resync."""
+        if not self._source.is_order:
+            return False
+        return before is None or (before.is_live_order and not changes.not_deleted(event.body))
 
     def remember(self, body: Object) -> None:
         """Takes a snapshot of an object that was read outside the stream, unless one exists. No order is signalled."""
@@ -319,12 +330,10 @@ class EventHandler:
 
         `body` is None if the order is gone.
         """
-        links = self._index.links
-        others = links.update(ref, body)
+        others = self._index.links.update(ref, body)
         # During the first list every reference is new. `watcher.queue.start` decides which orders are signalled then.
-        if not self._first:
-            for other in others:
-                self._enqueue([other], can_wait=links.can_wait(other, ref))
+        if others and not self._first:
+            self._enqueue(others, may_wait=True)
 
     def _is_undeclared(self, event: _Event) -> bool:
         """True for a live child that its order does not declare. A reconciliation must remove it."""

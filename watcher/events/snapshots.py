@@ -20,7 +20,7 @@ class Snapshot(NamedTuple):
     written    a digest of the fields that its author writes
     ids        its Keystone ids
     orders     the orders that it names
-    our_marks  for an order, whether it has our finalizer, and whether it has conditions
+    our_marks  for an order that is not deleted, whether it has our finalizer, and whether it has conditions
     unnamed    it is a K-ORC User or Service that has yet to get its real name
     """
 
@@ -35,6 +35,10 @@ class Snapshot(NamedTuple):
     def fingerprint_part(self) -> int:
         """A number that changes with the object. Their sum over an order's objects goes into the checkpoint."""
         return int.from_bytes(self.facts[:7]) + sum(self.our_marks)
+
+    @property
+    def is_live_order(self) -> bool:
+        return bool(self.our_marks)
 
     def lost_our_marks(self, before: Snapshot) -> bool:
         """True if the order has lost our finalizer, or all its conditions, since the snapshot `before`."""

@@ -3,8 +3,9 @@
 The source of a reference is signalled when its target changes. The target is signalled when a source goes, because
 sources hold its deletion.
 
-A team's orders are applied and deleted together, and each reports its wait once. Until it can go on, a reconciliation
-would only reword that report, so `can_wait` lets the work queue put the signal off.
+A team's orders are applied and deleted together, but are served one after another. A live order needs the targets that
+it holds, and a deleted order needs its holders to go. Before that, a reconciliation could only report the wait, so
+`wait_of` gives the work queue a cause to put the signal off.
 """
 
 from __future__ import annotations
@@ -21,13 +22,38 @@ from workflows.keystone.membership import WAITING_FOR_ORDER
 from workflows.reconcile.order import OrderRef
 
 
-class _State(Enum):
+class Wait(Enum):
+    """Why an order's signal is put off.
+
+    TURN     the orders that it needs are being worked on
+    BLOCKED  an order that it needs is missing, has failed or stays. The rest of an apply or a deletion may change that
+    GONE     the order is gone, and its run is about to end by itself
+    """
+
+    TURN = auto()
+    BLOCKED = auto()
+    GONE = auto()
+
+
+class _Phase(Enum):
     """How far an order has come. It is WAITING while it has no status, or waits for the orders that it refers to."""
 
     WAITING = auto()
     USABLE = auto()
     FAILED = auto()
     DELETING = auto()
+
+
+class _State(NamedTuple):
+    """What the waits depend on.
+
+    in_progress  the order is served, and has no status for its generation yet
+    held_by      for a deleted order, the references by which a source would hold it if it were the only target
+    """
+
+    phase: _Phase
+    in_progress: bool
+    held_by: tuple[Reference, ...]
 
 
 class _End(NamedTuple):
@@ -37,6 +63,7 @@ class _End(NamedTuple):
     """
 
     reference: Reference
+    place: tuple[str, str]
     key: tuple[str, ...]
     is_target: bool
 
@@ -58,6 +85,7 @@ class References:
     def update(self, ref: OrderRef, body: Object | None) -> set[OrderRef]:
         """Records an order's references, or removes them for None. Returns the linked orders that need a signal."""
         after = frozenset(self._ends_of(ref, body) if body else ())
+        state = self._state_of(ref, body) if body and after else None  # it raises for a malformed order
         before = self._ends.pop(ref, frozenset())
         if before != after:
             self.edits += 1
@@ -67,44 +95,90 @@ class References:
                 del self._orders[end]
         for end, _ in after:
             self._orders.setdefault(end, set()).add(ref)
-        self._states.pop(ref, None)
-        if body and after:
+        former_state = self._states.pop(ref, None)
+        if state is not None:
             self._ends[ref] = after
-            self._states[ref] = _state_of(body)
+            self._states[ref] = state
 
         linked: set[OrderRef] = set()
-        for end, state in before ^ after:
+        for end, digest in before ^ after:
             others = self._orders.get(end.opposite, set())
-            is_new_source = not end.is_target and (end, state) in after
+            is_new_source = not end.is_target and (end, digest) in after
             # Only a deleted target reports its sources.
-            linked.update(other for other in others if not is_new_source or self._states[other] is _State.DELETING)
+            linked.update(other for other in others if not is_new_source or self._is_deleted(other))
+        if state != former_state:
+            # A deleted target may be waiting for this holder's progress.
+            linked.update(target for targets in self._targets(ref) for target in targets if self._is_leaving(target))
         return linked - {ref}
 
-    def can_wait(self, ref: OrderRef, changed: OrderRef) -> bool:
-        """True if the order `ref` cannot go on yet, although the linked order `changed` has changed or is gone."""
-        if self._states[ref] is _State.DELETING:
-            # An order that is being deleted itself releases nothing before it is gone.
-            return self._states.get(changed) is _State.DELETING or self._is_held(ref)
-        if self._states[ref] is not _State.WAITING or changed not in self._states:
-            return False
-        targets = {self._states[target] for target in self._targets(ref)}
-        return _State.WAITING in targets and targets <= {_State.WAITING, _State.USABLE}
+    def wait_of(self, ref: OrderRef) -> Wait | None:
+        """Returns why an existing order cannot go on yet, or None if it may be able to."""
+        if ref not in self._states:
+            return None
+        phase = self._states[ref].phase
+        if phase is _Phase.DELETING:
+            return self._wait_for_holders(ref)
+        if phase is _Phase.WAITING:
+            return self._wait_for_targets(ref)
+        if any(self._is_leaving(target) for targets in self._targets(ref) for target in targets):
+            return Wait.BLOCKED  # it is probably deleted next
+        return None
 
-    def _targets(self, ref: OrderRef) -> Iterator[OrderRef]:
-        """Yields the orders that this one depends on. It refers to orders of its own kind only to find duplicates."""
-        for end, _ in self._ends[ref]:
-            if not end.is_target and end.reference.target != end.reference.source:
-                yield from self._orders.get(end.opposite, ())
+    def _wait_for_holders(self, ref: OrderRef) -> Wait | None:
+        wait = None
+        for holder in self._holders(ref):
+            if not self._is_leaving(holder):
+                return Wait.BLOCKED
+            wait = Wait.TURN
+        return wait
 
-    def _is_held(self, ref: OrderRef) -> bool:
-        """True if a source is sure to hold the order's deletion."""
+    def _wait_for_targets(self, ref: OrderRef) -> Wait | None:
+        wait = None
+        for targets in self._targets(ref):
+            if not targets:
+                return Wait.BLOCKED
+            for target in targets:
+                state = self._states[target]
+                if state.phase is _Phase.USABLE:
+                    continue
+                if state.phase is _Phase.DELETING or not state.in_progress:
+                    return Wait.BLOCKED
+                wait = Wait.TURN
+        return wait
+
+    def _targets(self, ref: OrderRef) -> Iterator[set[OrderRef]]:
+        """Yields the targets of each reference that the order cannot do without, which are those with a hold."""
+        for end, _ in self._ends.get(ref, ()):
+            is_set = all(end.key)  # a group's assignment names no user
+            if not end.is_target and end.reference.hold and is_set:
+                yield self._orders.get(end.opposite, set())
+
+    def _holders(self, ref: OrderRef) -> Iterator[OrderRef]:
+        """Yields the sources that are sure to hold the order's deletion."""
         for end, _ in self._ends[ref]:
-            if not (end.is_target and end.reference.hold and end.opposite in self._orders):
+            if not end.is_target or end.reference not in self._states[ref].held_by:
                 continue
             # With `only`, another target may serve the sources instead.
             if end.reference.only is None or len(self._orders[end]) == 1:
-                return True
-        return False
+                yield from self._orders.get(end.opposite, ())
+
+    def _is_deleted(self, ref: OrderRef) -> bool:
+        return self._states[ref].phase is _Phase.DELETING
+
+    def _is_leaving(self, ref: OrderRef) -> bool:
+        """True if the order is deleted, and its teardown has not reported an obstacle."""
+        return self._is_deleted(ref) and self._states[ref].in_progress
+
+    def _state_of(self, ref: OrderRef, body: Object) -> _State:
+        if changes.not_deleted(body):
+            return _State(_phase_of_live(body), changes.unreported(body), ())
+        held_by = []
+        for reference in self._references:
+            can_hold = reference.hold and reference.target.kind == ref.kind
+            if can_hold and (reference.only is None or reference.only(ref.name, [body])):
+                held_by.append(reference)
+        has_finalizer, _ = changes.our_marks(body)  # without it, there is no teardown
+        return _State(_Phase.DELETING, has_finalizer and changes.unreported(body), tuple(held_by))
 
     def digest(self, ref: OrderRef) -> int:
         """Returns a number that changes when an order linked to this one appears or goes, or when a target changes."""
@@ -120,19 +194,17 @@ class References:
         place = (ref.cluster, ref.namespace)
         for reference in self._references:
             if reference.source.kind == ref.kind:
-                yield _End(reference, (*place, *reference.source_key(spec)), False), b""
+                yield _End(reference, place, reference.source_key(spec), False), b""
             if reference.target.kind == ref.kind:
                 state = changes.digest([changes.spec_only(body), body.get("status")])
-                yield _End(reference, (*place, *reference.target_key(ref.name, spec)), True), state
+                yield _End(reference, place, reference.target_key(ref.name, spec), True), state
 
 
-def _state_of(body: Object) -> _State:
-    if not changes.not_deleted(body):
-        return _State.DELETING
+def _phase_of_live(body: Object) -> _Phase:
     conditions = changes.raw_conditions(body)
     # One True condition is enough: a user's delivery may wait for the very role that waits for the user.
     if any(condition.get("status") == "True" for condition in conditions):
-        return _State.USABLE
+        return _Phase.USABLE
     if not conditions or changes.unmet_reasons(body) & WAITING_FOR_ORDER:
-        return _State.WAITING
-    return _State.FAILED
+        return _Phase.WAITING
+    return _Phase.FAILED

@@ -7,7 +7,8 @@ Events of children are folded for longer, because a step that has just written a
 reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
 when it is due and all its events are irrelevant to a Ready order.
 
-An order that still waits for other orders gets their events late, unless the event that ends its wait comes first.
+A signal is put off while its order waits for other orders, as `watcher.index.references` describes. Each new event
+checks that wait again. An event that may not wait, such as an edit or a revocation, ends it.
 
 Tenants take turns among the signals that are due, so one tenant's batch does not delay the others. Among a tenant's
 own orders, deletions and due rotations go first.
@@ -26,9 +27,10 @@ from dataclasses import dataclass, field
 
 from watcher import metrics
 from watcher.index.orders import Index
+from watcher.index.references import Wait
 from watcher.queue.backlog import Backlog, Turns
 from watcher.queue.signals import NotAccepted, Signaller
-from workflows.reconcile.order import OrderRef
+from workflows.reconcile.order import TURN_SECONDS, OrderRef
 from workflows.reconcile.times import doubled
 
 _log = logging.getLogger(__name__)
@@ -46,8 +48,10 @@ class Rates:
 
     fold        minimum interval between two signals to an order
     fold_child  that interval for events of children; longer, as a signal costs four history events and a workflow task
-    hold        the longest time that events of children are held back while their order has no current status, and
-                events of other orders while it waits for them
+    hold        the longest time that events of children are held back while their order has no current status
+    turn        the longest time that a signal is put off for other orders. After it, the order reports its wait
+    blocked     that time for `Wait.BLOCKED`
+    gone        that time for `Wait.GONE`
     per_second  signals per second in total, with a burst of one second's worth
     cold        signals per second to converged orders at a cold start
     """
@@ -55,6 +59,9 @@ class Rates:
     fold: float = 0.2
     fold_child: float = 5.0
     hold: float = 20.0
+    turn: float = TURN_SECONDS
+    blocked: float = 2.0
+    gone: float = 1.0
     per_second: float = 50.0
     concurrency: int = 10
     cold: float = 10.0
@@ -69,6 +76,8 @@ class _Signal:
     of_child               all its events came from children
     irrelevant_when_ready  a Ready order can ignore all those of its events that were enqueued without `origin`
     unhealthy              the objects, by their `origin`, whose latest event a Ready order cannot ignore
+    may_wait               all its events may wait for the order's turn
+    wait, wait_ends        why it is put off, and until when
     refused_at             when Temporal last rejected it
     alone                  Temporal rejects this order but accepts others
     """
@@ -79,11 +88,15 @@ class _Signal:
     of_child: bool = True
     irrelevant_when_ready: bool = True
     unhealthy: set[Hashable] = field(default_factory=set)
+    may_wait: bool = True
+    wait: Wait | None = None
+    wait_ends: float = 0.0
     attempts: int = 0
     refused_at: float = 0.0
     alone: bool = False
 
-    def add(self, *, of_child: bool, irrelevant_when_ready: bool, origin: Hashable | None) -> None:
+    def add(self, *, of_child: bool, irrelevant_when_ready: bool, origin: Hashable | None, may_wait: bool) -> None:
+        self.may_wait = self.may_wait and may_wait
         self.of_child = self.of_child and of_child
         if origin is None:
             self.irrelevant_when_ready = self.irrelevant_when_ready and irrelevant_when_ready
@@ -143,13 +156,13 @@ class WorkQueue:
         """The age in seconds of the oldest pending signal, without the orders that Temporal rejects individually."""
         waiting = itertools.chain(self._pending.values(), self._in_flight.values())
         times = [self._waits_since(signal) for signal in waiting if not signal.alone]
-        return time.monotonic() - min(times) if times else 0.0
+        return max(0.0, time.monotonic() - min(times)) if times else 0.0
 
     def _waits_since(self, signal: _Signal) -> float:
         if signal.attempts:
             return signal.since
-        # It only waits for the rate limit, which is no fault as long as Temporal accepts other signals.
-        return max(signal.since, self._accepted_at)
+        # It only waits for its turn or the rate limit, which is no fault as long as Temporal accepts other signals.
+        return max(signal.since, signal.wait_ends, self._accepted_at)
 
     def enqueue(
         self,
@@ -158,34 +171,33 @@ class WorkQueue:
         of_child: bool = False,
         irrelevant_when_ready: bool = False,
         origin: Hashable | None = None,
-        can_wait: bool = False,
+        may_wait: bool = False,
     ) -> None:
         """Schedules a signal for each order.
 
         of_child               the event came from a child
         irrelevant_when_ready  a Ready order can ignore the event
         origin                 a key for the object; a later event with the same key supersedes this event
-        can_wait               the event only changes the wording of the order's wait
+        may_wait               the signal may be put off while the order waits for other orders
         """
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
-        if can_wait:
-            fold = self._rates.hold  # so that any other event brings the signal forward
         for ref in map(self._index.names.served, orders):
             # This signal is sure to be sent, so it replaces the one in the backlog. Any other may be dropped later.
             if not irrelevant_when_ready and origin is None:
                 self._backlog.discard(ref)
-            due = now + fold if can_wait else max(now, self._signalled_at.get(ref, 0.0) + fold)
+            signalled_at = self._signalled_at.get(ref, 0.0)
             signal = self._pending.get(ref)
             if signal is None:
-                signal = _Signal(now, due, fold)
-                signal.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin)
+                signal = _Signal(now, max(now, signalled_at + fold), fold)
                 self._schedule(ref, signal)
-                continue
-            metrics.SIGNALS.add(1, {"outcome": "folded"})
-            signal.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin)
-            if fold < signal.fold:  # an event that is not a child's brings the signal forward
-                signal.fold = fold
+            else:
+                metrics.SIGNALS.add(1, {"outcome": "folded"})
+            signal.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin, may_wait=may_wait)
+            # An event that is not a child's brings the signal forward, and any event may have ended its wait.
+            if fold < signal.fold or signal.wait is not None:
+                signal.fold = min(fold, signal.fold)
+                due = max(now, signalled_at + signal.fold)
                 if not signal.attempts and due < signal.due:
                     signal.due = due
                     self._schedule(ref, signal)
@@ -221,9 +233,11 @@ class WorkQueue:
             self._collect_due()
             while ref := self._due.pop():
                 signal = self._pending[ref]
-                if self._is_held(ref, signal):
-                    signal.due = time.monotonic() + _HELD_SECONDS
-                    heapq.heappush(self._queue, (signal.due, next(self._count), ref))
+                self._update_wait(ref, signal)
+                if signal.wait_ends > time.monotonic():
+                    self._put_off(ref, signal, signal.wait_ends)
+                elif self._is_held(ref, signal):
+                    self._put_off(ref, signal, time.monotonic() + _HELD_SECONDS)
                 elif not signal.matters_when_ready and self._index.is_ready(ref):
                     del self._pending[ref]
                     metrics.SIGNALS.add(1, {"outcome": "forgotten"})
@@ -242,6 +256,22 @@ class WorkQueue:
             signal = self._pending.get(ref)
             if signal is not None and signal.due == due and ref not in self._in_flight:  # otherwise it is stale
                 self._due.add(ref, self._index.tenant(ref), first=self._index.statistics.is_pressing(ref))
+
+    def _update_wait(self, ref: OrderRef, signal: _Signal) -> None:
+        """Records what the signal waits for now. Each new cause has its own time, within `Rates.turn` in all."""
+        wait = None
+        if signal.may_wait and not signal.attempts:
+            wait = self._index.links.wait_of(ref) if ref in self._index else Wait.GONE
+        if wait is signal.wait:
+            return
+        rates = self._rates
+        seconds = {None: 0.0, Wait.TURN: rates.turn, Wait.BLOCKED: rates.blocked, Wait.GONE: rates.gone}[wait]
+        signal.wait = wait
+        signal.wait_ends = min(time.monotonic() + seconds, signal.since + rates.turn)
+
+    def _put_off(self, ref: OrderRef, signal: _Signal, due: float) -> None:
+        signal.due = due
+        heapq.heappush(self._queue, (due, next(self._count), ref))
 
     def _is_held(self, ref: OrderRef, signal: _Signal) -> bool:
         """True if the signal is to wait, because it has only events of children and the order has no current status.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from pydantic import Field
@@ -26,10 +26,13 @@ from workflows.controlplane.rivals import is_servable
 from workflows.reconcile import conditions as status_writer
 from workflows.reconcile import settings
 from workflows.reconcile.conditions import PAUSED, READY
-from workflows.reconcile.order import OrderRef, finalizer, plane_of
+from workflows.reconcile.order import TURN_SECONDS, OrderRef, finalizer, plane_of
 from workflows.reconcile.verdict import cut
 
 _NO_STATUS = "no status yet; if it stays so, c5c3-orders does not run or does not watch this namespace"
+_AWAITS_TURN = "no status yet; the orders that it refers to are served first"
+_TURN = timedelta(seconds=TURN_SECONDS + 20)
+"""Within this time of its creation, an order that refers to others has its run."""
 _NOT_SERVED = f"no operator reports on it; its namespace has to be served ({settings.SERVE})"
 TARGETS = "registered target clusters"
 EVERYWHERE: tuple[str | None, ...] = (None,)
@@ -40,10 +43,11 @@ _WHOLE_CLUSTER = "the cluster"
 class Order(Model):
     """One order. `cluster` is `management` or a target cluster's name; `reason` and `message` explain its state.
 
-    reasons    those of all its conditions
-    finalized  it still has the product's finalizer
-    foreign    it is a ControlPlane that the product has not reported on
-    raw        its spec and its status
+    reasons      those of all its conditions
+    finalized    it still has the product's finalizer
+    foreign      it is a ControlPlane that the product has not reported on
+    awaits_turn  it is new, and the watcher may not have started its run because other orders come first
+    raw          its spec and its status
     """
 
     kind: str
@@ -60,6 +64,7 @@ class Order(Model):
     reasons: tuple[str, ...] = Field((), exclude=True)
     finalized: bool = Field(False, exclude=True)
     foreign: bool = Field(False, exclude=True)
+    awaits_turn: bool = Field(False, exclude=True)
     annotations: dict[str, str] = Field(default_factory=dict, exclude=True)
     raw: dict[str, Any] = Field(default_factory=dict, exclude=True)
 
@@ -84,7 +89,9 @@ class Order(Model):
     @property
     def needs_run(self) -> bool:
         """True if Temporal should have an open run for it. A deletion needs none once the finalizer is removed."""
-        return not self.foreign and (self.finalized or not self.deleting)
+        if self.foreign or self.awaits_turn:
+            return False
+        return self.finalized or not self.deleting
 
     @property
     def place(self) -> str:
@@ -257,6 +264,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     ready = find(conditions, READY)
     is_plane = kind == CONTROL_PLANE
     reason, message = _reason_and_message(conditions, is_plane=is_plane, is_deleting=bool(meta.deletion_timestamp))
+    awaits_turn = not conditions and _may_await_turn(meta, raw)
     return Order(
         kind=kind.kind,
         cluster=cluster,
@@ -264,7 +272,8 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         name=meta.name,
         ready=ready is not None and ready.status == "True" and not meta.deletion_timestamp,
         reason=PAUSED if ready and ready.reason == PAUSED else reason,
-        message=message,
+        message=_AWAITS_TURN if awaits_turn else message,
+        awaits_turn=awaits_turn,
         control_plane=plane_key(raw),
         uid=meta.uid,
         created=meta.creation_timestamp,
@@ -275,6 +284,13 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         annotations=meta.annotations,
         raw={part: raw.get(part) for part in ("spec", "status")},
     )
+
+
+def _may_await_turn(meta: Meta, raw: Object) -> bool:
+    """True for a young role assignment or application credential. Both kinds need a project."""
+    if "projectRef" not in (raw.get("spec") or {}) or meta.creation_timestamp is None:
+        return False
+    return datetime.now(UTC) - meta.creation_timestamp < _TURN
 
 
 def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is_deleting: bool) -> tuple[str, str]:

@@ -83,6 +83,9 @@ def holder_of(claim: Mapping[str, Any]) -> OrderRef | None:
         return None
 
 
+TURN_SECONDS = 60.0
+"""How long the watcher lets an order wait for the orders that it needs, before the order reports that wait."""
+
 CHANGED = "changed"
 """The signal by which the watcher requests a reconciliation. It has no payload."""
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
+
 import pytest
 
 from worker.cli.act.rotate import RotationResult, exit_code
 from worker.cli.doctor import waits
-from worker.cli.orders import Order
+from worker.cli.orders import Order, order_of
 from workflows.api.requests import ROTATE
 from workflows.registry import REGISTRY
 from workflows.run.state import Rotated
@@ -47,3 +49,19 @@ def test_doctor_warns_about_orders_that_wait_for_keystone_or_a_rotation(state, w
 def test_rotate_fails_until_the_next_credential_is_delivered():
     results = (RotationResult(order="", rotated=Rotated(generation=1, delivered=each)) for each in (False, True))
     assert list(map(exit_code, results)) == [1, 0]
+
+
+@pytest.mark.parametrize(
+    ("kind", "age", "is_blamed"),
+    [("KeystoneRoleAssignment", 55, False), ("KeystoneRoleAssignment", 120, True), ("KeystoneUser", 55, True)],
+)
+def test_installation_is_not_blamed_while_a_new_order_may_wait_for_its_turn(kind, age, is_blamed):
+    created = datetime.now(UTC) - timedelta(seconds=age)
+    project = {"projectRef": {"name": "shop"}}
+    raw = {
+        "metadata": {"name": "owner", "namespace": "shop", "creationTimestamp": created.isoformat()},
+        "spec": {"secret": project} if kind == "KeystoneUser" else project,
+    }
+    order = order_of(REGISTRY.resources[kind], "management", raw)
+    assert order.needs_run == is_blamed
+    assert ("does not run" in order.cause) == is_blamed

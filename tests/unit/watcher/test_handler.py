@@ -35,7 +35,6 @@ class House:
     def __init__(self, registry: Registry = REGISTRY) -> None:
         self.index = Index(registry)
         self.signalled: list[OrderRef] = []
-        self.put_off: list[OrderRef] = []
         self.irrelevant_when_ready: list[bool] = []
         self.cold: Sequence[OrderRef] | None = None
         self._handlers: dict[tuple[str, str], EventHandler] = {}
@@ -56,9 +55,9 @@ class House:
         *,
         irrelevant_when_ready: bool = False,
         origin: Hashable | None = None,
-        can_wait: bool = False,
+        may_wait: bool = False,
     ) -> None:
-        (self.put_off if can_wait else self.signalled).extend(orders)
+        self.signalled.extend(orders)
         self.irrelevant_when_ready.append(irrelevant_when_ready)
 
     def _cold(self, unconverged: Sequence[OrderRef]) -> None:

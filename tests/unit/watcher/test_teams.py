@@ -1,100 +1,235 @@
-"""An order that waits for other orders is signalled at once only when it can go on."""
+"""When the orders of a team are signalled: the event handlers and the work queue together, on a virtual clock."""
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import asynccontextmanager
+
 import pytest
 
-from tests.support.watcher.objects import order
+from tests.support import clock
+from tests.support.watcher.objects import Recorder, order
 from tests.unit.watcher.test_handler import DELETING, House
+from watcher.queue.workqueue import WorkQueue
 from workflows.api import kinds
+from workflows.api.requests import RESYNC_REQUESTED, ROTATE_NOW
 from workflows.reconcile.order import finalizer
 
-PAIR = {"userRef": {"name": "user"}, "projectRef": {"name": "project"}}
+PROJECT = {"projectRef": {"name": "project"}}
+PAIR = {"userRef": {"name": "user"}, **PROJECT}
 ORDERS = {
     "project": (kinds.KEYSTONE_PROJECT, {}),
-    "user": (kinds.KEYSTONE_USER, {}),
-    "role": (kinds.KEYSTONE_ROLE_ASSIGNMENT, PAIR),
-    "other-role": (kinds.KEYSTONE_ROLE_ASSIGNMENT, PAIR),
+    "user": (kinds.KEYSTONE_USER, {"secret": PROJECT}),
+    "role": (kinds.KEYSTONE_ROLE_ASSIGNMENT, {**PAIR, "role": "member"}),
+    "other-role": (kinds.KEYSTONE_ROLE_ASSIGNMENT, {**PAIR, "role": "reader"}),
+    "group-role": (kinds.KEYSTONE_ROLE_ASSIGNMENT, {**PROJECT, "group": {"name": "people"}, "role": "reader"}),
     "credential": (kinds.KEYSTONE_APPLICATION_CREDENTIAL, PAIR),
 }
 TEAM = ("project", "user", "role", "credential")
 
 
 class Team(House):
+    """Its user's login names the project, so that the user and its role refer to each other."""
+
     def __init__(self):
         super().__init__()
+        self._signaller = Recorder()
+        self._bodies = {}
+        self.queue = WorkQueue(self._signaller, self.index)
+        self._enqueue = self.queue.enqueue
         for kind, _ in ORDERS.values():
             self.handler(kind).listed([])
 
-    def event(self, name, *reasons, deleting=False, type_="MODIFIED", spec=None):
-        """Returns the other orders that are signalled at once. The reason `Fine` stands for a True condition."""
-        kind, declared = ORDERS[name]
-        meta = {"deletionTimestamp": DELETING, "finalizers": [finalizer(kind.kind)]} if deleting else {}
-        body = order(name, **meta)
-        body["spec"] |= spec or declared
-        conditions = [{"type": each, "status": str(each == "Fine"), "reason": each} for each in reasons]
-        self.put_off.clear()
-        self.handler(kind).on_event(type_, {**body, "status": {"conditions": conditions}})
-        return {each.name for each in self.changed()} - {name}
+    def create(self, *names):
+        for name in names:
+            kind, spec = ORDERS[name]
+            self._bodies[name] = order(name, finalizers=[finalizer(kind.kind)])
+            self._bodies[name]["spec"] |= spec
+            self._send(name, "ADDED")
+
+    def report(self, name, *reasons):
+        """The reason `Fine` stands for a True condition."""
+        body = self._bodies[name]
+        ready = {"type": "Ready", "status": str(reasons == ("Fine",))}
+        conditions = [{"type": reason, "status": str(reason == "Fine"), "reason": reason} for reason in reasons]
+        status = body.setdefault("status", {})
+        status["conditions"] = [*conditions, {**ready, "observedGeneration": body["metadata"]["generation"]}]
+        if "Fine" in reasons:
+            status["roleID"] = "granted"
+        self._send(name)
+
+    def edit(self, name, **metadata):
+        self._bodies[name]["metadata"] |= metadata
+        self._send(name)
+
+    def delete(self, *names):
+        for name in names:
+            self.edit(name, deletionTimestamp=DELETING, generation=2)
+
+    def vanish(self, name):
+        self._send(name, "DELETED")
+
+    async def serve(self, *names):
+        self.create(*names)
+        for name in names:
+            self.report(name, "Fine")
+        await self.within(5)
+
+    async def within(self, seconds):
+        """The orders that are signalled in the next seconds."""
+        self._signaller.signals.clear()
+        await asyncio.sleep(seconds)
+        return {ref.name for ref in self._signaller.signalled}
+
+    async def at_once(self):
+        return await self.within(0.3)
+
+    def _send(self, name, type_="MODIFIED"):
+        self.handler(ORDERS[name][0]).on_event(type_, self._bodies[name])
 
 
 @pytest.fixture
-def applied():
+@asynccontextmanager
+async def team():
     team = Team()
-    for name in TEAM:
-        assert team.event(name) == set()
-    for name in ("role", "credential"):
-        assert team.event(name, "WaitingForUser") == set()
-    return team
+    running = asyncio.ensure_future(team.queue.run())
+    yield team
+    running.cancel()
+    await asyncio.wait([running])
+    assert running.cancelled()
 
 
-@pytest.fixture
-def served(applied):
-    for name in TEAM:
-        applied.event(name, "Fine")
-    return applied
+@pytest.mark.parametrize("names", [TEAM, TEAM[::-1]])
+@clock.virtual
+async def test_new_order_is_signalled_when_the_orders_that_it_needs_are_usable(team, names):
+    signalled = set()
+    for name in names:
+        team.create(name)
+        signalled |= await team.at_once()
+    assert signalled == {"project", "user"}
+    team.report("project", "Fine")
+    assert await team.within(30) == {"user"}
+    team.report("user", "Fine", "NoRoleOnProject")
+    assert await team.at_once() == {"role"}
+    team.report("role", "Fine")
+    assert await team.at_once() == {"credential", "user"}
 
 
-def test_each_order_is_signalled_when_its_last_reference_is_ready(applied):
-    assert applied.event("project", "Fine") == set()
-    assert {each.name for each in applied.put_off} == {"role", "credential"}
-    assert applied.event("user", "Fine") == {"role"}
-    assert applied.event("role", "Fine") == {"credential"}
+@clock.virtual
+async def test_every_order_is_signalled_after_a_minute_and_its_wait_is_no_fault_of_temporal(team):
+    team.create(*TEAM)
+    assert await team.within(59) == {"project", "user"}
+    assert team.queue.oldest == 0
+    team.report("user", "WaitingForServiceAccounts")
+    assert await team.within(1.1) == {"role", "credential"}
 
 
-def test_a_reference_that_fails_or_vanishes_is_signalled_at_once(applied):
-    assert applied.event("project", "ProjectCollision") == {"role", "credential"}
-    assert applied.event("project", type_="DELETED") == {"role", "credential"}
+@pytest.mark.parametrize("reason", ["Paused", "UserCollision", None])
+@clock.virtual
+async def test_orders_of_a_failed_or_missing_user_are_signalled_after_two_seconds(team, reason):
+    team.create(*TEAM)
+    await team.within(10)
+    if reason:
+        team.report("user", reason)
+    else:
+        team.vanish("user")
+    assert not await team.within(1.9) & {"role", "credential"}
+    assert await team.at_once() == {"role", "credential"}
 
 
-def test_two_roles_do_not_wait_for_each_other(applied):
-    applied.event("other-role", "WaitingForUser")
-    applied.event("project", "Fine")
-    assert applied.event("user", "Fine") == {"role", "other-role"}
-
-
-def test_a_role_does_not_wait_for_a_user_whose_delivery_waits_for_that_role(applied):
-    applied.event("project", "Fine")
-    scoped = {"secret": {"projectRef": {"name": "project"}}}
-    assert applied.event("user", "Fine", "NoRoleOnProject", spec=scoped) == {"role"}
+@clock.virtual
+async def test_roles_do_not_wait_for_each_other_and_a_groups_role_needs_no_user(team):
+    await team.serve("project", "user")
+    team.create("role", "other-role", "group-role")
+    assert await team.at_once() >= {"role", "other-role", "group-role"}
 
 
 @pytest.mark.parametrize("reason", ["Fine", "WaitingForCredential"])
-def test_an_order_that_uses_its_users_password_gets_every_change_at_once(served, reason):
-    served.event("credential", reason)
-    served.event("other-role")
-    assert "credential" in served.event("user", "Fine", "Rotated")
+@clock.virtual
+async def test_order_that_uses_its_users_password_gets_every_change_at_once(team, reason):
+    await team.serve(*TEAM)
+    team.report("credential", reason)
+    team.create("other-role")
+    await team.within(5)
+    team.report("user", "Fine", "Rotated")
+    assert "credential" in await team.at_once()
 
 
-def test_a_deleted_order_is_signalled_when_its_last_holder_is_gone(served):
-    for name in TEAM:
-        served.event(name, "Fine", deleting=True)
-    for name in ("project", "user", "role"):
-        assert served.event(name, "ReferencedByApplicationCredentials", deleting=True) == set()
-    assert served.event("credential", type_="DELETED") == {"role"}
-    assert served.event("role", type_="DELETED") == {"user", "project"}
+@clock.virtual
+async def test_deleted_order_is_signalled_when_its_last_holder_is_gone(team):
+    await team.serve(*TEAM)
+    for name in ("user", "project", "role"):
+        team.delete(name)
+        assert await team.at_once() == set()
+    team.delete("credential")
+    assert await team.within(0.01) == {"credential"}
+    assert await team.within(30) == set()
+    team.vanish("credential")
+    assert await team.within(0.9) == {"role"}
+    assert await team.at_once() == {"credential"}, "in case its run has not ended by itself"
+    team.vanish("role")
+    assert await team.at_once() == {"user", "project"}
 
 
-def test_a_held_role_is_signalled_when_another_role_may_replace_it(served):
-    served.event("role", "ReferencedByApplicationCredentials", deleting=True)
-    assert "role" in served.event("other-role", "Fine")
+@clock.virtual
+async def test_deleted_order_whose_holders_stay_is_signalled_after_two_seconds_with_them(team):
+    await team.serve(*TEAM)
+    team.delete("user")
+    assert await team.within(2.1) == {"user", "role", "credential"}
+
+
+@pytest.mark.parametrize("obstacle", ["its teardown", "a foreign finalizer"])
+@clock.virtual
+async def test_deleted_orders_are_signalled_soon_after_their_holder_gets_stuck(team, obstacle):
+    await team.serve(*TEAM)
+    team.delete(*TEAM)
+    await team.within(10)
+    if obstacle == "its teardown":
+        team.report("credential", "Paused")
+    else:
+        team.edit("credential", finalizers=["example.com/hold"])
+    assert await team.within(2.1) == {"project", "user", "role"}
+
+
+@clock.virtual
+async def test_role_is_removed_at_once_unless_it_is_sure_to_be_held(team):
+    await team.serve("project", "user")
+    team.create("role", "credential")
+    await team.within(5)
+    team.delete("role")  # its status has no id, but Keystone may have the role
+    assert "role" in await team.at_once()
+    await team.serve("other-role")
+    team.delete("other-role")
+    assert "other-role" in await team.at_once()
+
+
+@clock.virtual
+async def test_held_role_is_signalled_when_another_role_may_replace_it(team):
+    await team.serve(*TEAM)
+    team.delete("role")
+    team.report("role", "ReferencedByApplicationCredentials")
+    await team.within(5)
+    team.create("other-role")
+    assert "role" in await team.at_once()
+
+
+@pytest.mark.parametrize("annotation", [RESYNC_REQUESTED, ROTATE_NOW])
+@pytest.mark.parametrize("deleted", [None, ("user",), TEAM])
+@clock.virtual
+async def test_request_of_a_person_never_waits(team, annotation, deleted):
+    if deleted:
+        await team.serve(*TEAM)
+        team.delete(*deleted)
+    else:
+        team.create(*TEAM)
+    assert "role" not in await team.at_once()
+    team.edit("role", annotations={annotation: "now"})
+    assert await team.at_once() == {"role"}
+
+
+@clock.virtual
+async def test_signal_of_a_revocation_or_a_plane_never_waits(team):
+    team.create(*TEAM)
+    await team.within(5)
+    team.queue.enqueue(team.index)
+    assert await team.at_once() == set(TEAM)

@@ -125,19 +125,6 @@ async def test_child_events_wait_until_their_order_has_a_current_status(tower: T
     assert time.monotonic() - began > 2
 
 
-@pytest.mark.parametrize("tower", [Rates(hold=2.0, fold_child=1.0)], indirect=True)
-@clock.virtual
-async def test_an_event_that_can_wait_is_signalled_late_or_with_the_next_one_that_cannot(tower: Tower) -> None:
-    began = time.monotonic()
-    for _ in range(2):
-        tower.queue.enqueue([ref("released"), ref("waits")], can_wait=True)
-        await asyncio.sleep(0.25)
-    tower.queue.enqueue([ref("released")])
-    await until(lambda: not tower.queue.pending)
-    assert tower.signaller.signalled == [ref("released"), ref("waits")]
-    assert [at - began for at, _, _ in tower.signaller.signals] == pytest.approx([0.5, 2])
-
-
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=0.1)], indirect=True)
 @clock.virtual
 async def test_event_that_arrives_while_temporal_refuses_a_droppable_signal_is_still_signalled(tower: Tower) -> None:

@@ -1,0 +1,32 @@
+"""A team's orders wait for each other without a report, unless one of them cannot be served."""
+
+from __future__ import annotations
+
+import pytest
+
+from deploy.local import kube
+from tests.support.stack.stage import SLACK
+from workflows.reconcile.order import TURN_SECONDS
+
+pytestmark = pytest.mark.timeout(600)
+BEFORE_THE_LIMIT = (TURN_SECONDS - 5) / SLACK
+
+
+@pytest.mark.parametrize("user_is", ["paused", "refused"])
+async def test_role_and_credential_report_their_wait_for_a_user_that_cannot_be_served(real_stack, tenants, user_is):
+    tenant = tenants("turns")
+    user, *others = [order.body for order in tenant.orders]
+    if user_is == "paused":
+        user["metadata"]["annotations"] = {"c5c3.io/paused": "true"}
+    else:
+        user["spec"]["userName"] = "admin"
+    await kube.apply(real_stack.stack, "management", [user, *others])
+    try:
+        await tenant.credential.reads("CredentialReady", "WaitingForUser", seconds=BEFORE_THE_LIMIT)
+        await tenant.role.reads("AssignmentReady", "WaitingForUser", seconds=BEFORE_THE_LIMIT)
+    finally:
+        where = (tenant.user.resource, tenant.namespace, tenant.name)
+        await kube.patch(real_stack.stack, "management", *where, {"metadata": {"annotations": None}})
+    if user_is == "paused":
+        await tenant.credential.is_ready()
+        assert await tenant.credential.logs_in()
