@@ -66,17 +66,19 @@ groups:
             {{ $labels.served_as }}.
           runbook_url: docs/runbook.md#c5c3clusterregisteredtwice
 
+      # WaitingForProject and WaitingForUser mean a wait for another order, except in the two kinds that are added again.
       - alert: C5C3OrderStuck
         expr: >-
-          max by (kind, reason) (c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|Database|Vhost)Collision|CatalogNotAllowed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|(Role|Group)NotAllowed|GroupNameMismatch|AccessRevoked|DuplicateRoleAssignment|NoRoleOnProject|WaitingForUser|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"})
-          > 1800
+          max by (kind, reason) (
+            c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|RoleAssignment|Database|Vhost)Collision|CatalogNotAllowed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|(Role|Group|Project)NotAllowed|GroupNameMismatch|AccessRevoked|DuplicateRoleAssignment|NoRoleOnProject|WaitingFor(User|Project)|UnsupportedTarget|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"}
+            or c5c3_oldest_unready_order_age_seconds{kind="KeystoneProject",reason="WaitingForProject"}
+            or c5c3_oldest_unready_order_age_seconds{kind="RabbitMQVhost",reason="WaitingForUser"}
+          ) > 1800
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: A {{ $labels.kind }} has not been Ready for {{ $value | humanizeDuration }} ({{ $labels.reason }}).
-          description: >-
-            The first order of this kind and reason has waited for longer than half an hour, for something that its owner
-            cannot change.
+          description: The first order of this kind and reason has waited for longer than half an hour.
           runbook_url: docs/runbook.md#c5c3orderstuck
 
       - alert: C5C3ReplacedUserInUse
@@ -97,10 +99,11 @@ groups:
           description: A credential expires 48 hours after it was fetched. Its application then loses the database.
           runbook_url: docs/runbook.md#c5c3credentialrefreshoverdue
 
+      # CredentialFailed counts only once a rotation is due, because a mistyped role in an order has that reason too.
       - alert: C5C3RotationFailing
         expr: >-
-          sum by (kind) (c5c3_orders{reason=~"CredentialFailed|RotationRefused"}) > 0
-          or max by (kind) (c5c3_oldest_due_rotation_age_seconds{reason!~"AllReady|Paused|Namespace.*|RoleNotAllowed|AccessRevoked|NoRoleOnProject"}) > 300
+          sum by (kind) (c5c3_orders{reason="RotationRefused"}) > 0
+          or max by (kind) (c5c3_oldest_due_rotation_age_seconds{reason!~"AllReady|Paused|Namespace.*|RoleNotAllowed|AccessRevoked|NoRoleOnProject|ProjectNotFound|ControlPlaneMismatch|DeliveryRefused"}) > 300
         for: 5m
         labels: {severity: critical}
         annotations:

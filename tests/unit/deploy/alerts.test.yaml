@@ -91,10 +91,54 @@ tests:
     alert_rule_test:
       - {eval_time: 20m, alertname: C5C3ErrorRateHigh, exp_alerts: []}
 
-  - name: rotations that do not happen
+  - name: a credential with a mistyped role is only a warning
     interval: 1m
     input_series:
       - {series: 'c5c3_orders{kind="KeystoneApplicationCredential",reason="CredentialFailed"}', values: 1x60}
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="KeystoneApplicationCredential",reason="CredentialFailed"}', values: 0+60x60}
+    alert_rule_test:
+      - {eval_time: 50m, alertname: C5C3RotationFailing, exp_alerts: []}
+      - eval_time: 37m
+        alertname: C5C3OrderStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, kind: KeystoneApplicationCredential, reason: CredentialFailed}
+            exp_annotations:
+              summary: A KeystoneApplicationCredential has not been Ready for 37m 0s (CredentialFailed).
+              description: The first order of this kind and reason has waited for longer than half an hour.
+              runbook_url: docs/runbook.md#c5c3orderstuck
+
+  - name: other mistakes of tenants raise no alert
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="KeystoneRoleAssignment",reason="ProjectNotAllowed"}', values: 0+60x60}
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="KeystoneRoleAssignment",reason="RoleAssignmentCollision"}', values: 0+60x60}
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="KeystoneRoleAssignment",reason="WaitingForProject"}', values: 0+60x60}
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="KeystoneRoleAssignment",reason="WaitingForUser"}', values: 0+60x60}
+      - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneUser",reason="ProjectNotFound"}', values: 0+60x60}
+      - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneApplicationCredential",reason="DeliveryRefused"}', values: 0+60x60}
+    alert_rule_test:
+      - {eval_time: 50m, alertname: C5C3RotationFailing, exp_alerts: []}
+      - {eval_time: 50m, alertname: C5C3OrderStuck, exp_alerts: []}
+
+  - name: a vhost waits for its user on the broker, and not for another order
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_oldest_unready_order_age_seconds{kind="RabbitMQVhost",reason="WaitingForUser"}', values: 0+60x60}
+    alert_rule_test:
+      - eval_time: 37m
+        alertname: C5C3OrderStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, kind: RabbitMQVhost, reason: WaitingForUser}
+            exp_annotations:
+              summary: A RabbitMQVhost has not been Ready for 37m 0s (WaitingForUser).
+              description: The first order of this kind and reason has waited for longer than half an hour.
+              runbook_url: docs/runbook.md#c5c3orderstuck
+
+  - name: rotations that do not happen
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneApplicationCredential",reason="CredentialFailed"}', values: 180+60x60}
+      - {series: 'c5c3_orders{kind="KeystoneUser",reason="RotationRefused"}', values: 1x60}
       - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneService",reason="ServiceAccountsFailed"}', values: 180+60x60}
       - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneUser",reason="AllReady"}', values: 180000x60}
     alert_rule_test:
@@ -104,6 +148,11 @@ tests:
           - exp_labels: {severity: critical, kind: KeystoneApplicationCredential}
             exp_annotations:
               summary: A KeystoneApplicationCredential cannot get its next credential.
+              description: The delivered credential works until it expires, which can be within its grace period.
+              runbook_url: docs/runbook.md#c5c3rotationfailing
+          - exp_labels: {severity: critical, kind: KeystoneUser}
+            exp_annotations:
+              summary: A KeystoneUser cannot get its next credential.
               description: The delivered credential works until it expires, which can be within its grace period.
               runbook_url: docs/runbook.md#c5c3rotationfailing
           - exp_labels: {severity: critical, kind: KeystoneService}
@@ -182,7 +231,7 @@ tests:
           - exp_labels: {severity: warning, kind: KeystoneProject, reason: WaitingForProject}
             exp_annotations:
               summary: A KeystoneProject has not been Ready for 37m 0s (WaitingForProject).
-              description: The first order of this kind and reason has waited for longer than half an hour, for something that its owner cannot change.
+              description: The first order of this kind and reason has waited for longer than half an hour.
               runbook_url: docs/runbook.md#c5c3orderstuck
       - {eval_time: 34m, alertname: C5C3OrderStuck, exp_alerts: []}
       - eval_time: 37m

@@ -7,6 +7,7 @@ import re
 
 from tests.support.deploy.telemetry_files import DASHBOARD, RUNBOOK, alerts, dashboard, documented, named_in
 from watcher.index.statistics import reasons_of
+from worker.cli.explain.remedies import chapters
 from workflows.lockout import contract
 from workflows.registry import REGISTRY, with_planes
 
@@ -41,19 +42,31 @@ def test_every_metric_used_by_an_alert_or_the_dashboard_is_documented() -> None:
         assert named_in(expression), f"{name} reads no metric"
 
 
-def test_stuck_order_alert_excludes_exactly_the_expected_reasons() -> None:
+def exempt_from_stuck_alert() -> set[str]:
     (stuck,) = [rule["expr"] for rule in alerts() if rule["alert"] == "C5C3OrderStuck"]
     (pattern,) = re.findall(r'reason!~"([^"]+)"', stuck)
-    theirs = {reason for reason in reasons_of(REGISTRY) if re.fullmatch(pattern, reason)}
-    assert theirs == {
-        "ClusterNameTooLong", "ControlPlaneNotFound", "DatabaseCollision", "DatabaseNameInvalid",
-        "DatabaseNameReserved", "DatabaseNotPublished", "DeliveryRefused", "DynamicCredentialsUnavailable",
-        "NamespaceNotAllowed", "NamespaceNotAssigned", "ProjectCollision", "ServiceAccountCollision",
-        "ServiceCollision", "UserNotFound", "ProjectNotFound", "ControlPlaneMismatch", "RoleNotAllowed",
-        "DuplicateRoleAssignment", "NoRoleOnProject", "WaitingForUser", "KeystoneNotPublished",
-        "CatalogNotAllowed", "VhostCollision", "MessagingNotDeclared", "MessagingNotManaged", "MessagingNotPublished",
-        "NoControlPlane", "AmbiguousControlPlane", "MissingKeystoneService", "KeystoneServiceNotFound",
-        "NoAccountDeclared", "MessagingNotSupported", "GroupNotAllowed", "GroupNameMismatch", "AccessRevoked",
+    return {reason for reason in reasons_of(REGISTRY) if re.fullmatch(pattern, reason)}
+
+
+def caused_by_tenants() -> set[str]:
+    """Returns the reasons that a tenant can fix, or that an order has for lack of consent."""
+    remedies = (entry for chapter in chapters() for table in chapter.tables for entry in table.reasons.items())
+    return {reason for reason, remedy in remedies if remedy.frozen or remedy.who == "tenant"}
+
+
+def test_reason_that_a_tenant_causes_raises_the_stuck_order_alert_only_on_purpose() -> None:
+    # The alert's metric does not count deleted orders.
+    of_deleted_orders = {"Deleting", "SecretInUse", *(reference.hold for reference in REGISTRY.references)}
+    assert caused_by_tenants() - of_deleted_orders - exempt_from_stuck_alert() == {
+        "CredentialFailed",  # it also stands for Keystone's refusal, and for a stuck revocation
+        "Paused",  # a forgotten pause lets credentials expire
+    }
+
+
+def test_other_exempt_reasons_are_those_of_what_the_platform_does_not_offer() -> None:
+    assert exempt_from_stuck_alert() - caused_by_tenants() == {
+        "AccessRevoked", "AmbiguousControlPlane", "ClusterNameTooLong", "DatabaseNotPublished", "KeystoneNotPublished",
+        "MessagingNotDeclared", "MessagingNotManaged", "MessagingNotPublished", "MessagingNotSupported",
     }  # fmt: skip
 
 
