@@ -1,4 +1,4 @@
-"""Carries out a lockout in Keystone. `workflows.access` makes the decisions."""
+"""Carries out a lockout in Keystone. `workflows.lockout` makes the decisions."""
 
 from __future__ import annotations
 
@@ -9,10 +9,6 @@ from activities.keystone import credentials
 from activities.keystone.removal import read_joined
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.access import cutoffs, grants
-from workflows.access.endpoints import decide_endpoints
-from workflows.access.projects import decide_project
-from workflows.access.users import decide_user
 from workflows.api.kinds import (
     KORC_DOMAIN,
     KORC_ENDPOINT,
@@ -25,6 +21,10 @@ from workflows.api.kinds import (
 from workflows.api.lockout import Lockout
 from workflows.children.progress import Progress
 from workflows.keystone.lookup import proof_kind
+from workflows.lockout import cutoffs, grants
+from workflows.lockout.endpoints import decide_endpoints
+from workflows.lockout.projects import decide_project
+from workflows.lockout.users import decide_user
 
 
 @implements(cutoffs.DISABLE_USER)

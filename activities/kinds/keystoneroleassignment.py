@@ -12,7 +12,6 @@ from activities.projection.projection import Projection
 from activities.step import references
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.access import grants
 from workflows.api.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE
 from workflows.api.lockout import Lockout
 from workflows.children.progress import Progress
@@ -24,6 +23,7 @@ from workflows.keystone.lookup import proof_kind
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.teardown.revocation import domain_of, revocations
 from workflows.keystoneroleassignment import claim, decide, kind, manifests, reasons
+from workflows.lockout import grants
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen, reference
 from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED

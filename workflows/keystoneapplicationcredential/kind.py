@@ -6,7 +6,6 @@ Its functions are in `activities/kinds/keystoneapplicationcredential.py`.
 from dataclasses import replace
 from functools import partial
 
-from workflows.access.cutoffs import REVOKE_CREDENTIALS
 from workflows.api import kinds
 from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.rotation import CredentialStatus
@@ -31,6 +30,7 @@ from workflows.keystone.membership import is_last_role
 from workflows.keystone.resync.declared import in_keystone
 from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS
 from workflows.keystoneapplicationcredential import decide, reasons
+from workflows.lockout.cutoffs import REVOKE_CREDENTIALS
 from workflows.logins import credentials
 
 _RESOURCE = kinds.KEYSTONE_APPLICATION_CREDENTIAL

@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 
-from workflows.access.cutoffs import DISABLE_ENDPOINTS
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY, KORC_SERVICE
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.declaration.kind import Identity, OrderKind
@@ -11,6 +10,7 @@ from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, R
 from workflows.keystone.declared import FOR_RESOURCES
 from workflows.keystone.resync.declared import in_keystone
 from workflows.keystonecatalogentry import decide, reasons
+from workflows.lockout.cutoffs import DISABLE_ENDPOINTS
 
 _READY = ConditionType(reasons.CATALOG_READY, metric="KeystoneCatalogEntryProvision", error=reasons.ERROR)
 PROVISION = Step("provision_catalog_entry", "register the service of {order}", _READY)

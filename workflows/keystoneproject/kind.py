@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 
-from workflows.access.cutoffs import DISABLE_PROJECT
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.declaration.kind import Identity, OrderKind
@@ -11,6 +10,7 @@ from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Removal, 
 from workflows.keystone.declared import FOR_RESOURCES
 from workflows.keystone.resync.declared import in_keystone
 from workflows.keystoneproject import manifests, reasons, removal
+from workflows.lockout.cutoffs import DISABLE_PROJECT
 
 _READY = ConditionType(reasons.PROJECT_READY, metric="KeystoneProjectProvision", error=reasons.ERROR)
 PROVISION = Step("provision_project", "provision project for {order}", _READY)

@@ -3,13 +3,6 @@
 from dataclasses import replace
 from functools import partial
 
-from workflows.access.cutoffs import (
-    DISABLE_ENDPOINTS,
-    DISABLE_PROJECT,
-    DISABLE_USER,
-    REVOKE_CREDENTIALS,
-    WITHDRAW_ROLES,
-)
 from workflows.api import kinds
 from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.declaration.kind import Identity, OrderKind
@@ -20,6 +13,13 @@ from workflows.keystone.resync.declared import in_keystone
 from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS
 from workflows.keystoneservice import gates, identity, manifests, reasons, sweep, unserved
 from workflows.keystoneservice.accounts import rotation
+from workflows.lockout.cutoffs import (
+    DISABLE_ENDPOINTS,
+    DISABLE_PROJECT,
+    DISABLE_USER,
+    REVOKE_CREDENTIALS,
+    WITHDRAW_ROLES,
+)
 
 _CATALOG = ConditionType(
     reasons.CATALOG_READY,

@@ -3,7 +3,6 @@
 from dataclasses import replace
 from functools import partial
 
-from workflows.access.cutoffs import DISABLE_USER
 from workflows.api import kinds
 from workflows.api.orders.keystoneuser import KeystoneUserSpec
 from workflows.declaration.kind import Identity, OrderKind
@@ -24,6 +23,7 @@ from workflows.keystone.declared import FOR_LOGINS, PROOFS, SECRETS, USERS
 from workflows.keystone.resync.declared import in_keystone
 from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS
 from workflows.keystoneuser import manifests, reasons, schedule, scope
+from workflows.lockout.cutoffs import DISABLE_USER
 
 _USER = ConditionType(reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR)
 _DELIVERY = ConditionType(backup.DELIVERY_READY, metric="KeystoneUserDelivery", error=backup.DELIVERY_ERROR)

@@ -16,13 +16,13 @@ from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
 from worker.cli.audit.keystone import NOUNS, KeystoneState, ToRead
 from worker.cli.keystone.lists import Row
-from workflows.access.projects import is_made
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.lockout import Lockout
 from workflows.children.state import command_to_recreate
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
+from workflows.lockout.projects import is_made
 from workflows.reconcile.naming import keystone_name_key
 
 _NOUN_OF = {

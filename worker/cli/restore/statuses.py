@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from activities.clients.kube.cluster import Object
 from worker.cli.restore.inventory import Inventory, order_of
-from workflows.access import disabling
 from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.meta import find
 from workflows.keystone import ids, korc, lookup
 from workflows.keystone.provision import adoption
+from workflows.lockout import disabling
 from workflows.logins import passwords
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.times import rfc3339

@@ -12,13 +12,13 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.neighbours import list_beside_planes
 from worker.cli.errors import complain
 from worker.cli.names import place
-from workflows.access import projects
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
 from workflows.keystone.projects import imported_id
 from workflows.keystone.provision import adoption
+from workflows.lockout import projects
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from workflows.access import disabling
-from workflows.access.disabling import Before
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.lockout import Lockout
@@ -18,6 +16,8 @@ from workflows.children.progress import Progress, impossible
 from workflows.keystone import korc
 from workflows.keystone.child import has_no_login
 from workflows.keystone.provision import adoption
+from workflows.lockout import disabling
+from workflows.lockout.disabling import Before
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Seen
 

@@ -6,7 +6,6 @@ writes nothing, because the order makes them again like any lost child.
 
 from __future__ import annotations
 
-from workflows.access import disabling
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.children.manifests import Manifests, revoking_all
 from workflows.children.progress import Progress, done, of_removal, pending
@@ -16,6 +15,7 @@ from workflows.keystone import korc
 from workflows.keystone.declared import ASSIGNMENTS, PROOFS, SECRETS
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown import revocation
+from workflows.lockout import disabling
 from workflows.logins.credentials import decide_revocations
 from workflows.reconcile.observed import Seen
 

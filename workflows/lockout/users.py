@@ -7,8 +7,6 @@ password is an ordinary generation (`workflows.logins.passwords`), which the ord
 
 from __future__ import annotations
 
-from workflows.access import disabling
-from workflows.access.disabling import Before
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET
 from workflows.api.lockout import Lockout
@@ -17,6 +15,8 @@ from workflows.children.progress import Progress, impossible, pending
 from workflows.keystone import korc
 from workflows.keystone.child import decide_child
 from workflows.keystone.provision import adoption
+from workflows.lockout import disabling
+from workflows.lockout.disabling import Before
 from workflows.logins import passwords
 from workflows.reconcile.decision import Act, patch, write
 from workflows.reconcile.naming import keystone_name_key

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from workflows.access import disabling
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.lockout import Lockout
@@ -10,6 +9,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, together
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
+from workflows.lockout import disabling
 from workflows.reconcile.observed import Seen
 
 
