@@ -18,7 +18,7 @@ from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
 from workflows.delivery.overlap import CREDENTIAL
 from workflows.keystone.lookup import proof_kind
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins import clouds, credentials, restricting
 from workflows.logins.condition import Reporting
 from workflows.logins.generations import Generations, Series, failed

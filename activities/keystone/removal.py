@@ -14,9 +14,10 @@ from workflows.children.removal import Removing
 from workflows.delivery.secret import delivered_reference
 from workflows.keystone import legacy, projects
 from workflows.keystone.provision import adoption
+from workflows.keystone.teardown.confirmation import substitutes
 from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, decide_consumers
 from workflows.keystone.teardown.removal import KORC
-from workflows.keystone.teardown.revocation import replaced_projects, revocations, substitutes
+from workflows.keystone.teardown.revocation import replaced_projects, revocations
 from workflows.reconcile.naming import CLAIMS, claim_name, keystone_name_key
 from workflows.reconcile.observed import child_of
 

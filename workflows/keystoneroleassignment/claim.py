@@ -28,7 +28,7 @@ from workflows.keystone.child import detach, detach_without_login
 from workflows.keystone.ids import GRANT_IDS, Grant, recorded_grant, reported_grant
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.provision import adoption
-from workflows.keystone.teardown import revocation
+from workflows.keystone.teardown import confirmation, revocation
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
 from workflows.reconcile.observed import Body, Seen, mention, reference, reference_to
@@ -193,7 +193,7 @@ def _await_ids(children: Manifests, seen: Seen) -> Removing:
     """Waits for the ids of a grant that may be another order's. It does not wait if one of them cannot be found."""
     joined = [seen.of(body) for body in joined_now(children, seen)]
     existing = [live for live in joined if live is not None]
-    if len(existing) < len(joined) or any(revocation.cannot_resolve(live, seen) for live in existing):
+    if len(existing) < len(joined) or any(confirmation.cannot_resolve(live, seen) for live in existing):
         return Removing()
     left = (
         f"{mention(reference_to(live))} to be found, because the role may be another order's ({korc.quoted(live)})"

@@ -19,7 +19,7 @@ from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_US
 from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone.provision.adoption import is_interim
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins.passwords import STEM

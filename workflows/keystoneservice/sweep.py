@@ -24,7 +24,7 @@ from workflows.keystone.declared import (
 )
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.services.catalog import kept_endpoints
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import unserved
 from workflows.keystoneservice.delivering.delivery import backup_name, consumer_name, source_name
 from workflows.keystoneservice.manifests import ENDPOINT_SUFFIXES, ServiceOrder, entry, prefix, role_slug, roles

@@ -12,7 +12,7 @@ from workflows.api.child import Child
 from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone.lookup import PROBE
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins.passwords import STEM
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.ownership import Marks

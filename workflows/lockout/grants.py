@@ -14,7 +14,7 @@ from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import korc
 from workflows.keystone.declared import ASSIGNMENTS, PROOFS, SECRETS
 from workflows.keystone.provision import adoption
-from workflows.keystone.teardown import revocation
+from workflows.keystone.teardown import revocation, users_login
 from workflows.lockout import disabling
 from workflows.logins.credentials import decide_revocations
 from workflows.reconcile.observed import Seen
@@ -81,13 +81,13 @@ def decide_request(children: Manifests, seen: Seen) -> Progress:
 
     The lockout does this before it deletes them, so that the order does not report them as lost.
     """
-    login = children.own(SECRET, revocation.LOGIN, seen)
+    login = children.own(SECRET, users_login.LOGIN, seen)
     return Progress(writes=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)))
 
 
 def decide_credentials(children: Manifests, seen: Seen) -> Progress:
     """Deletes the order's application credentials. Reports nothing for an order that has never had one."""
-    login = children.own(SECRET, revocation.LOGIN, seen)
+    login = children.own(SECRET, users_login.LOGIN, seen)
     credentials = children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)
     if login is None and not credentials and not revocation.revocations(children.marks, seen):
         return Progress()
@@ -95,7 +95,7 @@ def decide_credentials(children: Manifests, seen: Seen) -> Progress:
         return pending(_CREDENTIALS, _IN_DOUBT)
 
     removing = decide_revocations(children, None, None, seen)
-    if credentials and all(map(revocation.admin_refused, credentials.values())):
+    if credentials and all(map(users_login.admin_refused, credentials.values())):
         return done(_CREDENTIALS, _RESTRICTED)
     return of_removal(_CREDENTIALS, removing)
 

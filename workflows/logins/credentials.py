@@ -20,7 +20,8 @@ from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import korc
 from workflows.keystone.child import blocked, decide_child, switch_login
 from workflows.keystone.declared import CREDENTIALS, PROJECTS, SECRETS, USERS
-from workflows.keystone.teardown.revocation import LOGIN, revocations
+from workflows.keystone.teardown.revocation import revocations
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins import condition, legacy, restricting
 from workflows.logins.condition import Reporting
 from workflows.logins.generations import Generations, Origin, Series, failed

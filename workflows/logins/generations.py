@@ -24,7 +24,7 @@ from workflows.children.manifests import requested, revoked
 from workflows.delivery.overlap import CREDENTIAL, VALUE, Overlap, Terms
 from workflows.keystone import korc
 from workflows.keystone.manifests import managed
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins.clouds import CREDENTIAL_ID
 from workflows.logins.restriction import RESTRICTION, Imports, Restriction, references
 from workflows.reconcile.observed import Seen, fingerprint

@@ -22,7 +22,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc, lookup
 from workflows.keystone.child import unlatch
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins.clouds import CACERT, DOCUMENT
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, mention

@@ -26,7 +26,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET, STORE_KINDS
 from workflows.api.orders.keystoneservice import Account
 from workflows.api.rotation import CredentialStatus
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import kind, manifests, reasons, sweep
 from workflows.keystoneservice.accounts import password, rotation
 from workflows.keystoneservice.accounts.account import admin_refusal, decide_account, names_admin

@@ -14,7 +14,7 @@ from tests.support.stories.story import Story, event, ready
 from tests.support.world import World
 from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE, KORC_USER, SECRET
 from workflows.children.manifests import REQUESTED
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import manifests
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef

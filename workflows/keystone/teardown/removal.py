@@ -29,7 +29,7 @@ from workflows.keystone.child import (
 )
 from workflows.keystone.provision import adoption
 from workflows.keystone.provision.probing import Probed, Wording, check_name
-from workflows.keystone.teardown import inherited_role, revocation, shared_service
+from workflows.keystone.teardown import confirmation, inherited_role, revocation, shared_service, users_login
 from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.ownership import Marks
@@ -54,7 +54,7 @@ class _Korc(Controller):
         for revoking in revocations:
             needs |= revoking.uses
             if sweep.seen.of(revoking.child()) is None:
-                gone = revocation.decide_gone(revoking, sweep.plane, sweep.seen)
+                gone = confirmation.decide_gone(revoking, sweep.plane, sweep.seen)
                 # The other helpers follow the probe that records the revocation.
                 writes += [write(Act.DELETE, revoking.child(lookup.PROBE))] if gone.ready else gone.writes
                 left.append(f"{mention(revoking.child())} to be revoked: {gone.message or 'Keystone has confirmed it'}")
@@ -89,7 +89,7 @@ class _Korc(Controller):
 
     def describe(self, child: Child) -> str:
         cause = inherited_role.CAUSE if inherited_role.blocks(child) else korc.quoted(child)
-        if revocation.admin_refused(child):
+        if users_login.admin_refused(child):
             cause += (
                 "; the plane's admin logs in with a restricted application credential, which cannot delete another."
                 " The deletion goes on once the user can log in again, or the plane has an unrestricted credential"
@@ -107,7 +107,7 @@ class _KorcSecrets(Controller):
     """Secrets that K-ORC holds by a finalizer while an object uses them."""
 
     def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
-        return (*_without_restored_finalizers(child), *revocation.release_login(child, sweep.seen.now))
+        return (*_without_restored_finalizers(child), *users_login.release_login(child, sweep.seen.now))
 
 
 KORC = _Korc("K-ORC")
@@ -119,7 +119,7 @@ def _needed_for_deletions(sweep: Sweep, plane: ControlPlane, revocations: Sequen
     needs: set[str] = set()
     kinds = {child.kind for child in sweep.leaving} | {revoking.kind for revoking in revocations}
     for child in sweep.leaving:
-        if KORC_APPLICATION_CREDENTIAL in kinds and revocation.login_needs(child):
+        if KORC_APPLICATION_CREDENTIAL in kinds and users_login.login_needs(child):
             needs.add(child.metadata.name)  # K-ORC deletes a credential with its user's login
         if child.kind == KORC_KEYSTONE_GROUP and not child.deleting:
             needs.add(revocation.domain_of(child))
@@ -275,11 +275,11 @@ def _with_working_login(child: Child, sweep: Sweep, plane: ControlPlane) -> tupl
     if child.kind != KORC_APPLICATION_CREDENTIAL:
         return switch_login(child, plane.managed_cred_ref)
     goes_with_user = not _user_stays(child.spec.get("resource") or {}, sweep)
-    if goes_with_user and revocation.admin_refused(child) and not adoption.is_kept(child):
+    if goes_with_user and users_login.admin_refused(child) and not adoption.is_kept(child):
         # The admin may not delete the credential. It is detached, so that it does not block the deletion of its user.
         kept = {"spec": {"managedOptions": {"onDelete": "detach"}}}
         return (patch(reference_to(child), kept, log="Keystone removes the credential with its user"),)
-    return revocation.login_to_delete(child, sweep.marks, plane, sweep.seen)
+    return users_login.login_to_delete(child, sweep.marks, plane, sweep.seen)
 
 
 def _would_delete_foreign(child: Child, seen: Seen) -> bool:

@@ -18,7 +18,7 @@ from workflows.children.state import ChildState, Phase, applies, blocking, write
 from workflows.keystone import korc
 from workflows.keystone.child import blocked, decide_child, reasons_by_phase
 from workflows.keystone.provision import adoption, probing, provisioning
-from workflows.keystone.teardown.revocation import LOGIN
+from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import identity, manifests, reasons, unserved
 from workflows.keystoneservice.accounts import rotation
 from workflows.keystoneservice.accounts.password import WantedPassword, wanted_password

@@ -1,0 +1,204 @@
+"""Confirms that a deleted role assignment or credential is gone from Keystone: stages 2 and 3 of `revocation`.
+
+A project may outlive its K-ORC object, because it is retained or was only imported. So if the probe for a role cannot
+use that object, the revocation imports the project by its id. It does the same for the role or the group if the order's
+import of it has been deleted, which K-ORC does not delay for a probe. K-ORC cannot import an LDAP group by its id, so
+the missing import of such a group counts as the end of the access.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import (
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_DOMAIN,
+    KORC_KEYSTONE_GROUP,
+    KORC_PROJECT,
+    KORC_ROLE_ASSIGNMENT,
+)
+from workflows.children.removal import SWEPT_WITH
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import korc
+from workflows.keystone.child import switch_login
+from workflows.keystone.lookup import (
+    BY_FILTER,
+    PROBE,
+    PROOF_AFTER,
+    Asking,
+    Found,
+    Lookup,
+    asking,
+    helper,
+    importing,
+    is_given_up,
+    is_importable,
+    look_up,
+    proof_for,
+)
+from workflows.keystone.teardown.revocation import (
+    ADOPTER,
+    OF_GROUP,
+    ON_PROJECT,
+    PROBED,
+    PROJECT_SUBSTITUTE,
+    SUBSTITUTES,
+    Revocation,
+    domain_of,
+    imported_id,
+    joined_by,
+)
+from workflows.reconcile.decision import Act, write
+from workflows.reconcile.observed import Body, Key, Seen, reference
+
+
+def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
+    """Confirms a revocation after the child's deletion. READY means that the resource is gone.
+
+    If the resource is still found, a temporary child adopts it and is deleted, which deletes the resource.
+    """
+    login = plane.managed_cred_ref
+    message = PROBED[revocation.kind].message
+    wanted = _lookup_of(revocation, plane, seen)
+    probe = wanted.probes[-1]
+    adopter = revocation.child(ADOPTER)
+    live_adopter = seen.of(adopter)
+    if live_adopter is not None and not live_adopter.deleting and (switch := switch_login(live_adopter, login)):
+        return asking(message, live_adopter, *switch).state()  # the plane's login has changed
+
+    match look_up(wanted, seen):
+        case Found(live) if not korc.available(live):
+            # Several resources match, or K-ORC has reported only the id so far.
+            repeat = (write(Act.DELETE, probe),) if is_given_up(live, seen.now) else ()
+            return asking(message, live, *repeat).state()
+        case Found() if live_adopter is None:
+            # K-ORC has released the child and left its resource. Only a managed child can delete it, so one adopts it.
+            adopting = _adopting(adopter, probe["spec"]["import"]["filter"], login)
+            return Asking(message, (write(Act.CREATE, adopting),)).state()
+        case Found():
+            return Asking(message, (write(Act.DELETE, probe),)).state()  # it is repeated once the adopter is gone
+        case _ if live_adopter is not None:
+            # K-ORC deletes the resource with the adopter only if it has reported on the adopter before.
+            is_due = live_adopter.status.conditions and not live_adopter.deleting
+            deletion = (write(Act.DELETE, adopter),) if is_due else ()
+            return asking(message, live_adopter, *deletion).state()
+        case Asking() as unfinished:
+            return unfinished.state()
+        case _:
+            return ChildState(phase=Phase.READY)
+
+
+def _lookup_of(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Lookup:
+    """Returns the lookup for the revoked resource, which its last probe imports."""
+    login = plane.managed_cred_ref
+    filter_ = revocation.filter
+    probes = []
+    if project := _project_import(revocation, login, seen):
+        # It is repeated with the other probe, because a gateway's 404 reads like a deleted project.
+        probes.append(project)
+        filter_["projectRef"] = project["metadata"]["name"]
+    for field, substitute in substitutes(revocation, login, seen).items():
+        probes.append(substitute)
+        filter_[field] = substitute["metadata"]["name"]
+    probes.append(importing(revocation.child(BY_FILTER), login, {"filter": filter_}))
+    knows_project = project is not None or ON_PROJECT in revocation.probe.metadata.annotations
+
+    def is_empty(probe: Child) -> bool:
+        only_serves_search = probe.kind != revocation.kind
+        return only_serves_search or _found_nothing(probe, seen, knows_project=knows_project)
+
+    return Lookup(
+        probes=probes,
+        proof=proof_for(revocation.name + PROOF_AFTER, revocation.kind, revocation.marks, plane, login),
+        marks=revocation.marks,
+        message=PROBED[revocation.kind].message,
+        is_empty=is_empty,
+    )
+
+
+def _project_import(revocation: Revocation, login: Body, seen: Seen) -> dict[str, Any] | None:
+    """Returns the import of a role's project, if the probe cannot use the project's own object. Otherwise None."""
+    marks = revocation.marks
+    namespace = revocation.probe.metadata.namespace
+    name = revocation.filter.get("projectRef", marks.prefix)
+    if revocation.kind != KORC_ROLE_ASSIGNMENT or name.startswith(marks.prefix):
+        return None
+    body = helper(KORC_PROJECT, revocation.name + PROJECT_SUBSTITUTE, namespace, marks)
+    body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
+    ordered = reference(KORC_PROJECT, namespace, name)
+    if not seen.has_read(ordered):
+        return None  # the revocation has only just begun, and the next pass reads the object
+    project = seen.of(ordered)
+    id_ = revocation.probe.metadata.annotations.get(ON_PROJECT) or imported_id(project)
+    if project is not None and not project.deleting and not _will_not_resolve(project):
+        # A later order of the same name may have another project.
+        is_same = not id_ or project.status.id in ("", id_)
+        if is_same and seen.of(body) is None:
+            return None
+    id_ = id_ or (project.status.id if project else "")
+    return importing(body, login, {"id": id_}) if id_ else None
+
+
+def substitutes(revocation: Revocation, login: Body, seen: Seen) -> dict[str, dict[str, Any]]:
+    """Returns an import by id for the role or the group whose own import is gone, by the field of the filter."""
+    meta = revocation.probe.metadata
+    ids = {"roleRef": imported_id(revocation.probe), "groupRef": meta.annotations.get(OF_GROUP, "")}
+    imports = {}
+    for field, (kind, suffix) in SUBSTITUTES.items():
+        name = revocation.filter.get(field)
+        id_ = ids[field]
+        if name is None or id_ == korc.NO_ID or not is_importable(id_):
+            continue
+        own = reference(kind, meta.namespace, name)
+        is_gone = seen.has_read(own) and seen.of(own) is None
+        body = helper(kind, revocation.name + suffix, meta.namespace, revocation.marks)
+        body["metadata"]["annotations"] = {SWEPT_WITH: KORC_ROLE_ASSIGNMENT.kind}
+        # A substitute stays in use, because a new import of the same name may find another resource.
+        if is_gone or seen.of(body) is not None:
+            imports[field] = importing(body, login, {"id": id_})
+    return imports
+
+
+def _found_nothing(probe: Child, seen: Seen, *, knows_project: bool) -> bool:
+    """True if the probe shows that the access has ended.
+
+    Either it has found nothing, or it cannot run because the role, user, group or project that it names is gone.
+
+    knows_project  the project can be imported by its id, so a missing object for it proves nothing
+    """
+    if korc.pending_external(probe):
+        return True
+    message = korc.latest_message(probe)
+    awaits_import_by_id = f"{PROBE} to be created" in message or (knows_project and "Project/" in message)
+    if message.endswith(" to be created") and not awaits_import_by_id:
+        return True  # K-ORC waits for an object that the probe refers to, and which does not exist
+    joined = map(seen.of, joined_by(korc.import_filter(probe), probe.metadata.namespace))
+    return any(live is not None and cannot_resolve(live, seen) for live in joined)
+
+
+def cannot_resolve(child: Child, seen: Seen) -> bool:
+    """True if K-ORC does not find the child's resource, or has given the child up."""
+    return _will_not_resolve(child) or _lacks_domain(child, seen)
+
+
+def _will_not_resolve(child: Child) -> bool:
+    has_failed = korc.idle(child) and not korc.available(child)
+    return has_failed or korc.pending_external(child)
+
+
+def _lacks_domain(child: Child, seen: Seen) -> bool:
+    """True for the import of a group that cannot resolve, because its domain is missing."""
+    if child.kind != KORC_KEYSTONE_GROUP or child.status.id or imported_id(child):
+        return False
+    domain = seen.children.get(Key(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
+    return domain is None or _will_not_resolve(domain)
+
+
+def _adopting(body: Body, filter_: Body, login: Body) -> dict[str, Any]:
+    """Returns the manifest of a managed child that adopts the revoked resource."""
+    resource = dict(filter_)
+    if body["kind"] == KORC_APPLICATION_CREDENTIAL:
+        resource["secretRef"] = "c5c3-never-created"  # without this Secret, K-ORC cannot create a new credential
+    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}
