@@ -22,7 +22,8 @@ from workflows.keystone.ids import Grant
 from workflows.keystone.lookup import proof_kind
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.teardown.revocation import domain_of, revocations
-from workflows.keystoneroleassignment import claim, decide, kind, manifests, reasons
+from workflows.keystoneroleassignment import claim, decide, duplicates, kind, manifests, reasons, refusals
+from workflows.keystoneroleassignment.group import group_of
 from workflows.lockout import grants
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen, reference
@@ -32,15 +33,15 @@ from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
 @implements(kind.ASSIGN)
 async def assign_role(ctx: StepContext) -> Decision:
     """Checks the consent and the references, then imports the role and any group, and claims and binds the role."""
-    if refused := decide.check_consent(ctx.inputs):
+    if refused := refusals.check_consent(ctx.inputs):
         return Decision(verdict=refused)
     referenced = await references.targets(ctx)
-    if refused := decide.check_order(ctx.inputs, referenced):
+    if refused := refusals.check_order(ctx.inputs, referenced):
         return Decision(verdict=refused)
     children = ctx.children
     listed = {KORC_ROLE_ASSIGNMENT, KORC_ROLE, LEASE, proof_kind(ctx.plane)}
     member: Membership | GroupMembership
-    if group := decide.group_of(ctx.inputs.order.spec, ctx.plane):
+    if group := group_of(ctx.inputs.order.spec, ctx.plane):
         member = await membership.read_for_group(ctx, group, referenced)
         listed |= {KORC_KEYSTONE_GROUP, KORC_DOMAIN}
     else:
@@ -50,7 +51,7 @@ async def assign_role(ctx: StepContext) -> Decision:
         role=ctx.inputs.order.spec["role"],
         children=children,
         member=member,
-        duplicate=decide.check_duplicate(ctx.inputs, referenced["siblings"]),
+        duplicate=duplicates.check_duplicate(ctx.inputs, referenced["siblings"]),
     )
     await ctx.record_cluster()
     async with await ctx.projection() as projection:
@@ -113,10 +114,11 @@ async def settle_claim(ctx: StepContext) -> Removing:
     ref = ctx.inputs.ref
     children = ctx.children
     names = {field: name_at(ctx.inputs.order.spec, field) for field in ("userRef", "projectRef")}
-    sharers = decide.possible_sharers(ctx.inputs, await references.referring(ctx, ctx.kind.resource, names))
+    sharers = duplicates.possible_sharers(ctx.inputs, await references.referring(ctx, ctx.kind.resource, names))
 
     def settle(seen: Seen) -> Removing:
-        return claim.decide_before_removal(ref, children, seen, spare=decide.is_shared(ref, children, sharers, seen))
+        is_shared = duplicates.is_shared(ref, children, sharers, seen)
+        return claim.decide_before_removal(ref, children, seen, spare=is_shared)
 
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {KORC_ROLE_ASSIGNMENT, KORC_ROLE, LEASE})

@@ -1,14 +1,12 @@
-"""Decides on a KeystoneRoleAssignment. The refusals precede every write, and leave an existing assignment in place."""
+"""Decides on the children and the condition of a KeystoneRoleAssignment that `refusals` has let pass."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 
 from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     KEYSTONE_ROLE_ASSIGNMENT,
     KORC_DOMAIN,
@@ -21,28 +19,25 @@ from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
-from workflows.keystone import binding, korc, membership, projects
+from workflows.keystone import binding, korc, projects
 from workflows.keystone.child import PROBING, blocked, decide_child
 from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS
-from workflows.keystone.ids import Grant, reported_grant
+from workflows.keystone.ids import Grant
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.provision import adoption
 from workflows.keystone.resync import record
 from workflows.keystone.teardown.revocation import revocations
 from workflows.keystoneroleassignment import claim, existing, manifests, reasons
-from workflows.keystoneroleassignment.group import decide_group, group_key, imports_another
+from workflows.keystoneroleassignment.group import decide_group, imports_another
+from workflows.keystoneroleassignment.refusals import refuse
 from workflows.reconcile import unknown
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key, order_named
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import includes
-from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
-
-LONGEST_ROLE = 64
-"""K-ORC's limit for the name of a role."""
+from workflows.reconcile.verdict import Verdict, not_ready
 
 CHILDREN = (ASSIGNMENTS, GROUPS, PROJECTS, *PROOFS)
 """`PROOFS` includes the kinds of the imports of the role and of a group's domain. A revocation may import a project."""
@@ -52,8 +47,6 @@ _SUFFIXES = {KORC_ROLE: "role", KORC_DOMAIN: "domain", KORC_KEYSTONE_GROUP: "gro
 _REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
 _PROBE_REASONS = _REASONS | {Phase.WAITING: PROBING, Phase.COLLISION: reasons.COLLISION}
 _GROUP_REASONS = _REASONS | {Phase.WAITING: reasons.WAITING_FOR_GROUP, Phase.COLLISION: reasons.GROUP_MISMATCH}
-
-References = Mapping[str, Sequence[Body]]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -86,67 +79,6 @@ class Request:
         if claim.joined_now(self.children, seen):
             return claim.made_grant(self.children, seen)
         return claim.resolved_grant(list(self.joined.values()), seen)
-
-
-def group_of(spec: Body, plane: ControlPlane) -> Group | None:
-    """Returns the group that an order names, with its domain, or None if the order is for a user."""
-    if "group" not in spec:
-        return None
-    return Group.model_validate(spec["group"]).with_default(plane.admin_domain)
-
-
-def check_consent(inputs: StepInput) -> Verdict | None:
-    """Refuses a role or a group that the plane does not allow for the order's namespace."""
-    return _role_not_allowed(inputs) or _group_not_allowed(inputs)
-
-
-def _role_not_allowed(inputs: StepInput) -> Verdict | None:
-    """Refuses a role that is not, with exactly this spelling, in `allowedRoles` of the namespace's entry."""
-    ref = inputs.ref
-    plane = inputs.admitted_plane
-    role = inputs.order.spec["role"]
-    entry = plane.assignment(ref.namespace, ref.cluster)
-    allowed = entry.allowed_roles if entry else ()
-    if role in allowed:
-        return None
-    admitted = json.dumps(allowed, ensure_ascii=False)
-    refused = json.dumps([role], ensure_ascii=False)
-    return _refuse(
-        reasons.NOT_ALLOWED,
-        f'ControlPlane {plane.key} admits roles {admitted} for namespace "{ref.namespace}" on {ref.location}, not'
-        f" {refused}; the order is frozen until allowedRoles of that entry in spec.namespaceAssignments has the role."
-        " Order an admitted role instead, or ask the platform team to allow this one.",
-    )
-
-
-def _group_not_allowed(inputs: StepInput) -> Verdict | None:
-    """Refuses a group that is not, with this exact name and domain, in `allowedGroups` of the namespace's entry."""
-    ref = inputs.ref
-    plane = inputs.admitted_plane
-    group = group_of(inputs.order.spec, plane)
-    entry = plane.assignment(ref.namespace, ref.cluster)
-    allowed = [listed.with_default(plane.admin_domain) for listed in entry.allowed_groups] if entry else []
-    if group is None or group in allowed:
-        return None
-    message = (
-        f'ControlPlane {plane.key} does not admit the {group} for namespace "{ref.namespace}" on {ref.location}; the'
-        " order is frozen until allowedGroups of that entry in spec.namespaceAssignments has the group."
-    )
-    if allowed:
-        message += f" It has {', '.join(map(str, allowed))}."
-    else:
-        # The API server drops an unknown field without a trace, and the worker may not read definitions.
-        message += (
-            " The entry has no allowedGroups. CobaltCore's definition of ControlPlane drops that field, so no group"
-            " can be allowed on a cluster with that definition."
-        )
-    return _refuse(reasons.GROUP_NOT_ALLOWED, message)
-
-
-def check_order(inputs: StepInput, references: References) -> Verdict | None:
-    """Refuses an order whose user or project is not ready, or whose role is too long."""
-    refused = membership.check_references(reasons.ASSIGNMENT_READY, inputs, references)
-    return refused or _too_long(inputs.order.spec["role"])
 
 
 def decide(request: Request, seen: Seen) -> Decision:
@@ -305,7 +237,7 @@ def _check_kinds_are_served(role: str, group: Group | None, seen: Seen) -> Verdi
         return not_ready(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {binding.UNSERVED}.")
     if group is not None and KORC_KEYSTONE_GROUP in seen.unserved:
         message = f"The management cluster does not serve Group ({KORC_GROUP}/v1alpha1). Install K-ORC's definition."
-        return _refuse(reasons.ERROR, message)
+        return refuse(reasons.ERROR, message)
     return None
 
 
@@ -356,73 +288,3 @@ def _remove_leftovers(request: Request, seen: Seen) -> Decision:
     return Decision(
         verdict=_waiting(message), writes=removing.writes, fields=dict.fromkeys(request.joined), linger=True
     )
-
-
-def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:
-    """Returns the names of the other orders that may have the same grant, and are not being deleted."""
-    metadata = (order["metadata"] for order in _same_role(inputs, siblings))
-    return {meta["name"] for meta in metadata if not meta.get("deletionTimestamp")} - {inputs.ref.name}
-
-
-def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: Seen) -> bool:
-    """True if the assignment of one of these orders keeps the same grant. The teardown then leaves it to that order.
-
-    Such an assignment is from an earlier release or a backup, and its order is paused, frozen or not reconciled yet.
-    """
-    own = claim.assignment_of(children, seen)
-    grant = claim.made_grant(children, seen)
-    if own is None or own.deleting or grant is None:
-        return False
-    for other in seen.of_kind(KORC_ROLE_ASSIGNMENT):
-        owner = order_named(order.kind, other.metadata.labels)
-        if owner is None or owner.cluster != order.labelled_cluster or owner.name not in sharers:
-            continue
-        if not other.deleting and not adoption.is_kept(other) and reported_grant(other) == grant:
-            return True
-    return False
-
-
-def _same_role(inputs: StepInput, siblings: Sequence[Body]) -> list[Body]:
-    """Returns the orders for the same role on the same project, for the same user or for any group."""
-    role = keystone_name_key(inputs.order.spec["role"])
-    return [order for order in siblings if keystone_name_key(order["spec"]["role"]) == role]
-
-
-def _same_actor(inputs: StepInput, sibling: Body) -> bool:
-    """True if both orders name the same user, or the same group."""
-    own_group = group_of(inputs.order.spec, inputs.admitted_plane)
-    other_group = group_of(sibling["spec"], inputs.admitted_plane)
-    if own_group is None or other_group is None:
-        return True  # siblings have the same `userRef`
-    if group_key(own_group) == group_key(other_group):
-        return True
-    # An earlier release may have granted the role for two names of one group. The older order then takes the Lease.
-    own_id = inputs.order.status.get("groupID")
-    return own_id is not None and own_id == (sibling.get("status") or {}).get("groupID")
-
-
-def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:
-    """Refuses all but the oldest of the orders that have the same names for the actor, the project and the role."""
-    duplicates = [order for order in _same_role(inputs, siblings) if _same_actor(inputs, order)]
-    if not duplicates:
-        return None
-    oldest = membership.first_in_line(duplicates)["metadata"]["name"]
-    if oldest == inputs.ref.name:
-        return None
-    actor = "group" if "group" in inputs.order.spec else "user"
-    return _refuse(
-        reasons.DUPLICATE,
-        f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest} is older and names the same {actor}, project and role;"
-        " delete one of the two.",
-    )
-
-
-def _too_long(role: str) -> Verdict | None:
-    if len(role) <= LONGEST_ROLE:
-        return None
-    message = f"spec.role has {len(role)} characters, and K-ORC accepts at most {LONGEST_ROLE}; order another role."
-    return _refuse(reasons.ERROR, message)
-
-
-def _refuse(reason: str, message: str) -> Verdict:
-    return not_ready(reasons.ASSIGNMENT_READY, reason, message, REFRESH_SECONDS)

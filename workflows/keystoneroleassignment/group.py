@@ -11,6 +11,7 @@ from __future__ import annotations
 import unicodedata
 from dataclasses import replace
 
+from workflows.api.controlplane import ControlPlane
 from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase
@@ -22,6 +23,13 @@ from workflows.reconcile.observed import Body, Seen
 
 _NO_SUCH_GROUP = "Could not find group"
 """The text of Keystone's own 404, which a gateway's 404 lacks."""
+
+
+def group_of(spec: Body, plane: ControlPlane) -> Group | None:
+    """Returns the group that an order names, with its domain, or None if the order is for a user."""
+    if "group" not in spec:
+        return None
+    return Group.model_validate(spec["group"]).with_default(plane.admin_domain)
 
 
 def group_key(group: Group) -> tuple[str, str]:

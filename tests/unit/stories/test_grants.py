@@ -13,7 +13,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
 from workflows.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
-from workflows.keystoneroleassignment import claim, decide
+from workflows.keystoneroleassignment import claim, duplicates
 from workflows.reconcile.naming import CLAIMS, GRANT
 
 story_test = in_memory(Groups)
@@ -38,7 +38,7 @@ async def both_granted(story):
     await story.group_is_renamed()
     await story.place("two", RENAMED)
     await story.leases_are_missing()
-    with mock.patch.object(claim, "taking", return_value=()), mock.patch.object(decide, "check_duplicate") as check:
+    with mock.patch.object(claim, "taking", return_value=()), mock.patch.object(duplicates, "check_duplicate") as check:
         check.return_value = None
         await story.turns(8)
     assert [ready(await story.find(name)) for name in ("one", "two")] == [True, True]
@@ -109,7 +109,7 @@ async def test_stored_order_that_loses_the_lease_leaves_the_role_and_grants_it_a
 async def test_deleted_order_leaves_the_role_to_a_paused_stored_order(story, holder):
     await both_granted(story)
     if holder:
-        with mock.patch.object(decide, "check_duplicate", return_value=None):
+        with mock.patch.object(duplicates, "check_duplicate", return_value=None):
             await story.world.reconcile(story.ref(holder))
         assert await holders(story) == [holder]
     await story.pause("two")

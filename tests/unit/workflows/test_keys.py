@@ -33,7 +33,7 @@ from workflows.keystoneproject import existing
 from workflows.keystoneproject import manifests as project_manifests
 from workflows.keystoneproject import reasons as project_reasons
 from workflows.keystoneroleassignment import claim as grants
-from workflows.keystoneroleassignment import decide as assignments
+from workflows.keystoneroleassignment import duplicates, refusals
 from workflows.keystoneservice import manifests as services
 from workflows.keystoneservice.delivering.delivery import remote_key
 from workflows.keystoneuser import manifests as users
@@ -215,14 +215,14 @@ def assignment_input(order: OrderRef, role: str, group: str, domain: str) -> Ste
 
 
 def may_grant(cluster: str, namespace: str, role: str, group: str, domain: str) -> bool:
-    return assignments.check_consent(assignment_input(ref(cluster, namespace, kind=ROLE), role, group, domain)) is None
+    return refusals.check_consent(assignment_input(ref(cluster, namespace, kind=ROLE), role, group, domain)) is None
 
 
 def is_duplicate(role: str, group: str, domain: str) -> bool:
     order = ref(kind=ROLE)
     spec = assignment_input(order, SAME, SAME, SAME).order.spec
     older = {"metadata": {"name": "older", "creationTimestamp": NOW.isoformat()}, "spec": spec}
-    return assignments.check_duplicate(assignment_input(order, role, group, domain), [older]) is not None
+    return duplicates.check_duplicate(assignment_input(order, role, group, domain), [older]) is not None
 
 
 def may_import(cluster: str, namespace: str, name: str, domain: str) -> bool:

@@ -29,7 +29,7 @@ from workflows.delivery import backup
 from workflows.keystone.membership import Membership
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
-from workflows.keystoneroleassignment.decide import check_consent
+from workflows.keystoneroleassignment.refusals import check_consent
 from workflows.keystoneservice.accounts import rotation
 from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import UserOrder, decide

@@ -1,0 +1,80 @@
+"""Finds the orders of one namespace that ask for the same grant. `claim` decides between namespaces."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from workflows.api.kinds import (
+    KORC_ROLE_ASSIGNMENT,
+)
+from workflows.children.manifests import Manifests
+from workflows.keystone import membership
+from workflows.keystone.ids import reported_grant
+from workflows.keystone.provision import adoption
+from workflows.keystoneroleassignment import claim, reasons
+from workflows.keystoneroleassignment.group import group_key, group_of
+from workflows.keystoneroleassignment.refusals import refuse
+from workflows.reconcile.naming import keystone_name_key, order_named
+from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import StepInput
+from workflows.reconcile.verdict import Verdict
+
+
+def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:
+    """Refuses all but the oldest of the orders that have the same names for the actor, the project and the role."""
+    duplicates = [order for order in _same_role(inputs, siblings) if _same_actor(inputs, order)]
+    if not duplicates:
+        return None
+    oldest = membership.first_in_line(duplicates)["metadata"]["name"]
+    if oldest == inputs.ref.name:
+        return None
+    actor = "group" if "group" in inputs.order.spec else "user"
+    return refuse(
+        reasons.DUPLICATE,
+        f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest} is older and names the same {actor}, project and role;"
+        " delete one of the two.",
+    )
+
+
+def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:
+    """Returns the names of the other orders that may have the same grant, and are not being deleted."""
+    metadata = (order["metadata"] for order in _same_role(inputs, siblings))
+    return {meta["name"] for meta in metadata if not meta.get("deletionTimestamp")} - {inputs.ref.name}
+
+
+def is_shared(order: OrderRef, children: Manifests, sharers: set[str], seen: Seen) -> bool:
+    """True if the assignment of one of these orders keeps the same grant. The teardown then leaves it to that order.
+
+    Such an assignment is from an earlier release or a backup, and its order is paused, frozen or not reconciled yet.
+    """
+    own = claim.assignment_of(children, seen)
+    grant = claim.made_grant(children, seen)
+    if own is None or own.deleting or grant is None:
+        return False
+    for other in seen.of_kind(KORC_ROLE_ASSIGNMENT):
+        owner = order_named(order.kind, other.metadata.labels)
+        if owner is None or owner.cluster != order.labelled_cluster or owner.name not in sharers:
+            continue
+        if not other.deleting and not adoption.is_kept(other) and reported_grant(other) == grant:
+            return True
+    return False
+
+
+def _same_role(inputs: StepInput, siblings: Sequence[Body]) -> list[Body]:
+    """Returns the orders for the same role on the same project, for the same user or for any group."""
+    role = keystone_name_key(inputs.order.spec["role"])
+    return [order for order in siblings if keystone_name_key(order["spec"]["role"]) == role]
+
+
+def _same_actor(inputs: StepInput, sibling: Body) -> bool:
+    """True if both orders name the same user, or the same group."""
+    own_group = group_of(inputs.order.spec, inputs.admitted_plane)
+    other_group = group_of(sibling["spec"], inputs.admitted_plane)
+    if own_group is None or other_group is None:
+        return True  # siblings have the same `userRef`
+    if group_key(own_group) == group_key(other_group):
+        return True
+    # An earlier release may have granted the role for two names of one group. The older order then takes the Lease.
+    own_id = inputs.order.status.get("groupID")
+    return own_id is not None and own_id == (sibling.get("status") or {}).get("groupID")
