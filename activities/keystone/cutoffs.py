@@ -19,7 +19,7 @@ from workflows.api.kinds import (
     SECRET,
 )
 from workflows.api.lockout import Lockout
-from workflows.children.progress import Progress
+from workflows.children.progress import Progress, nothing_to_do
 from workflows.keystone.lookup import proof_kind
 from workflows.lockout import cutoffs, grants
 from workflows.lockout.endpoints import decide_endpoints
@@ -51,7 +51,7 @@ async def disable_project(ctx: StepContext, lockout: Lockout) -> Progress:
 @implements(cutoffs.WITHDRAW_ROLES)
 async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> Progress:
     if lockout.undo:
-        return Progress()  # the order grants its roles again by itself
+        return nothing_to_do()  # the order grants its roles again by itself
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)})
         await read_joined(ctx, projection)
@@ -71,5 +71,5 @@ async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> Progress:
         if not progress.linger:
             await projection.drive(partial(grants.decide_secrets, ctx.children))
     if lockout.undo and not progress.linger:
-        return Progress()  # an undo does not report finished deletions
+        return nothing_to_do()  # an undo does not report finished deletions
     return progress

@@ -14,7 +14,7 @@ from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE
 from workflows.api.lockout import Lockout
-from workflows.children.progress import Progress
+from workflows.children.progress import Progress, nothing_to_do
 from workflows.children.removal import Removing
 from workflows.declaration.owners import namespace_label
 from workflows.declaration.references import name_at
@@ -134,7 +134,7 @@ async def settle_claim(ctx: StepContext) -> Removing:
 async def withdraw_role(ctx: StepContext, lockout: Lockout) -> Progress:
     """Revokes the role for a lockout if the grant is this order's, and then releases the Lease."""
     if lockout.undo:
-        return Progress()  # the order grants its role again by itself
+        return nothing_to_do()  # the order grants its role again by itself
 
     def withdraw(seen: Seen) -> Progress:
         settling = claim.decide_before_removal(ctx.inputs.ref, ctx.children, seen)

@@ -69,11 +69,14 @@ class ClusterNames:
         matches = await asyncio.gather(*(self._match(own, other, ref, uid) for other in registrations))
         return tuple(other.name for other, match in zip(registrations, matches, strict=True) if match is Match.SAME)
 
-    async def with_children(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> OrderRef:
+    async def locate_children(
+        self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None, *, transfer_claim: bool
+    ) -> OrderRef:
         """Returns the order's reference, with `made_on` set to the cluster name that its children carry.
 
-        It also transfers the claim to the order's current name, unless the order is paused. Raises `AnotherName` if the
-        children may belong to another order.
+        Raises `AnotherName` if the children may belong to another order.
+
+        transfer_claim  also write the cluster's current name into the order's claim
         """
         current = ref.under(ref.cluster)
         lease = await self._claim(ref, order, plane)
@@ -87,7 +90,7 @@ class ClusterNames:
             # The management cluster has no other name, so a holder there is always another order.
             if not holder.cluster or not await self._inherits_claim(holder, ref, order.uid):
                 return current
-            if not order.paused:
+            if transfer_claim:
                 await self._take_over(lease, order.plane_namespace, ref)
                 _log.info("took over its claim from %s", holder.workflow_id, extra={"order": ref.workflow_id})
 

@@ -41,7 +41,7 @@ class LockoutReader:
             return []
         # This moves the order's claim to the cluster's present name, which links that name to the children's.
         with suppress(AnotherName):  # the admission reports it, and writes nothing either
-            await self._cluster_names.with_children(ref, order.model_copy(update={"paused": ""}), plane)
+            await self._cluster_names.locate_children(ref, order, plane, transfer_claim=True)
         if all(lockout.cluster == ref.cluster for lockout in lockouts):
             return lockouts
         names = await self._cluster_names.linked(plane.namespace, ref.namespace, ref.cluster)

@@ -90,7 +90,7 @@ class Orders:
                 return admitted
             # A target cluster may have had other names, and the teardown has to find the children of each.
             try:
-                labelled = await self._cluster_names.with_children(ref, admitted.order, admitted.plane)
+                labelled = await self._locate_children(ref, admitted)
             except AnotherName as error:
                 return admitted.model_copy(update={"trouble": str(error)})
             names = await self._cluster_names.names(ref, admitted.order.uid)
@@ -201,12 +201,16 @@ class Orders:
             return True
         return not wait.inspected and _unreported(self._kinds[wait.ref.kind], order, result)
 
+    async def _locate_children(self, ref: OrderRef, admitted: Admitted) -> OrderRef:
+        order = admitted.order
+        return await self._cluster_names.locate_children(ref, order, admitted.plane, transfer_claim=not order.paused)
+
     async def _with_outcome(self, ref: OrderRef, admitted: Admitted) -> Admitted:
         """Adds the read-only check of a Ready order, and the cluster name that the order's children carry."""
         checked = await self._checked(ref, admitted)
         if checked.found is None and ref.cluster and not admitted.refused:
             try:
-                labelled = await self._cluster_names.with_children(ref, admitted.order, admitted.plane)
+                labelled = await self._locate_children(ref, admitted)
             except AnotherName as error:
                 return admitted.model_copy(update={"trouble": str(error)})
             if labelled != ref:  # the check has looked for the children under the wrong cluster name

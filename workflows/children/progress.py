@@ -26,6 +26,11 @@ class Progress:
         return any(access.pending for access in self.accesses)
 
 
+def nothing_to_do() -> Progress:
+    """Reports no access, and requests no write."""
+    return Progress()
+
+
 def done(what: str, remark: str = "", writes: Sequence[Write] = ()) -> Progress:
     """Reports that the access named by `what`, such as "database users", has ended."""
     return Progress((Access(order="", what=what, done=True, message=remark),), tuple(writes))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.children.manifests import Manifests, revoking_all
-from workflows.children.progress import Progress, done, of_removal, pending
+from workflows.children.progress import Progress, done, nothing_to_do, of_removal, pending
 from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import korc
@@ -90,7 +90,7 @@ def decide_credentials(children: Manifests, seen: Seen) -> Progress:
     login = children.own(SECRET, users_login.LOGIN, seen)
     credentials = children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)
     if login is None and not credentials and not revocation.revocations(children.marks, seen):
-        return Progress()
+        return nothing_to_do()
     if _user_is_in_doubt(seen):
         return pending(_CREDENTIALS, _IN_DOUBT)
 

@@ -12,7 +12,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import Progress, impossible
+from workflows.children.progress import Progress, impossible, nothing_to_do
 from workflows.keystone import korc
 from workflows.keystone.child import has_no_login
 from workflows.keystone.provision import adoption
@@ -33,14 +33,14 @@ def decide_project(children: Manifests, lockout: Lockout, seen: Seen) -> Progres
 def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     project = children.own(KORC_PROJECT, SUFFIX, seen)
     if project is None or not is_made(project):
-        return Progress()
+        return nothing_to_do()
     what = title(adoption.name_of(project))
 
     if lockout.undo:
         # The child's record is removed once the project is enabled. The lockout's record keeps it in the report.
         is_recorded = disabling.recorded(project) is not None or project.status.id in lockout.disabled_projects
         if project.deleting or not (is_recorded or adoption.declares_disabled(project)):
-            return Progress()
+            return nothing_to_do()
         return _with_id(disabling.decide_enabled(what, project, children, seen), project)
 
     if keystone_name_key(adoption.name_of(project)) == keystone_name_key(children.plane.admin_project):

@@ -11,7 +11,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
-from workflows.children.progress import Progress, impossible, pending
+from workflows.children.progress import Progress, impossible, nothing_to_do, pending
 from workflows.keystone import korc
 from workflows.keystone.child import decide_child
 from workflows.keystone.provision import adoption
@@ -28,22 +28,27 @@ _MADE_BY = "c5c3.io/made-by-undo"
 
 def decide_user(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     """Disables the order's user. For an undo, gives it a new password and enables it again."""
-    return disabling.without_helpers(_decide(children, lockout, seen), children, seen)
-
-
-def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     user = children.own(KORC_USER, "user", seen)
     if user is None or not _gives_access(user, seen):
-        return Progress()
+        progress = nothing_to_do()
+    elif lockout.undo:
+        progress = _undo(user, children, lockout, seen)
+    else:
+        progress = _lock_out(user, children, lockout, seen)
+    return disabling.without_helpers(progress, children, seen)
+
+
+def _lock_out(user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     what = f"user {adoption.name_of(user)}"
+    if _is_admin(user, children, seen):
+        return impossible(what, "It is the plane's own admin, and the plane would be locked out with it.")
+    return disabling.decide_disabled(what, user, children, lockout, seen)
 
-    if not lockout.undo:
-        if _is_admin(user, children, seen):
-            return impossible(what, "It is the plane's own admin, and the plane would be locked out with it.")
-        return disabling.decide_disabled(what, user, children, lockout, seen)
 
+def _undo(user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     if user.deleting:
-        return Progress()
+        return nothing_to_do()
+    what = f"user {adoption.name_of(user)}"
     # Only a user that the lockout has disabled, and that still exists, needs a new password.
     was_locked_out = disabling.recorded(user) not in (None, Before.GONE) and not korc.vanished(user)
     replacing = _replace_password(what, user, children, lockout, seen) if was_locked_out else None

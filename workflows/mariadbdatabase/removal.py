@@ -102,6 +102,8 @@ def decide_children(
     """Removes these children as `decide_removal` does, but sets a Database's `cleanupPolicy` before deleting it."""
     removing = decide_removal(children, marks, plane, seen)
     policies = [write for database in own_databases(marks, seen) for write in _set_policy(spec, database, fate)]
+    # A failed write stops the later ones, and the Database may be on a cluster that does not answer. So the children
+    # that fetch credentials are deleted before the policy is written.
     first_kinds = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)
     before = [write for write in removing.writes if write.kind in first_kinds]
     after = [write for write in removing.writes if write.kind not in first_kinds]

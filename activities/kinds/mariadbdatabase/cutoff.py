@@ -21,7 +21,7 @@ from activities.step.functions import implements
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.lockout import Lockout
 from workflows.api.openbao import CLIENT
-from workflows.children.progress import Progress, done, impossible, of_removal, pending
+from workflows.children.progress import Progress, done, impossible, nothing_to_do, of_removal, pending
 from workflows.children.removal import decide_removal
 from workflows.mariadbdatabase import delivery, kind, manifests, removal, users
 
@@ -43,7 +43,7 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
             return impossible(_WHAT, message)
         return pending(_WHAT, f"OpenBao cannot drop them: {error}")
     if lockout.undo and not progress.linger:
-        return Progress()  # nothing is pending, and the order gives the access back by itself
+        return nothing_to_do()  # nothing is pending, and the order gives the access back by itself
     return progress
 
 
@@ -57,14 +57,11 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
         has_children = bool(projection.seen.children)
 
         bao = await find_openbao(ctx)
-        if bao is None or not await remove_role(ctx, bao, ctx.guard):
-            cause = f"OpenBao cannot be reached without the plane's secret store and Secret {namespace}/{CLIENT}."
-            if has_children:
-                return pending(_WHAT, cause)
-            if record is None:
-                return Progress()
-            remedy = users.describe_lock(record.schema_name)
-            return impossible(_WHAT, f"The order was deleted without revoking them. {cause} {remedy}.")
+        is_role_removed = False
+        if bao is not None:
+            is_role_removed = await remove_role(ctx, bao, ctx.guard)
+        if bao is None or not is_role_removed:
+            return _without_openbao(namespace, record, has_children=has_children)
 
         schema_name = record.schema_name if record else await _declared_schema(ctx)
         own = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
@@ -80,6 +77,17 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
         removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
     await remove_role(ctx, bao, ctx.guard)  # a fetch that was under way may have ended only now
     return of_removal(_WHAT, removing, remark)
+
+
+def _without_openbao(namespace: str, record: unrevoked.Unrevoked | None, *, has_children: bool) -> Progress:
+    """Reports on the order's users while the plane has no login for OpenBao."""
+    cause = f"OpenBao cannot be reached without the plane's secret store and Secret {namespace}/{CLIENT}."
+    if has_children:
+        return pending(_WHAT, cause)
+    if record is None:
+        return nothing_to_do()
+    remedy = users.describe_lock(record.schema_name)
+    return impossible(_WHAT, f"The order was deleted without revoking them. {cause} {remedy}.")
 
 
 async def _declared_schema(ctx: DatabaseContext) -> str:

@@ -9,7 +9,7 @@ from activities.step.functions import implements
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST
 from workflows.api.lockout import Lockout
 from workflows.children.manifests import revoking_all
-from workflows.children.progress import Progress, of_removal
+from workflows.children.progress import Progress, nothing_to_do, of_removal
 from workflows.rabbitmqvhost import kind
 from workflows.rabbitmqvhost.topology import USER
 from workflows.reconcile.observed import Seen
@@ -19,7 +19,7 @@ from workflows.reconcile.observed import Seen
 async def cut_off_users(ctx: StepContext, lockout: Lockout) -> Progress:
     """Records on the Vhost that all generations are revoked, and removes their users from the broker."""
     if lockout.undo:
-        return Progress()  # the order finishes the removal by itself, because the Vhost has the request
+        return nothing_to_do()  # the order finishes the removal by itself, because the Vhost has the request
 
     def record_request(seen: Seen) -> Progress:
         vhost = ctx.children.own(BROKER_VHOST, "vhost", seen)

@@ -116,37 +116,38 @@ async def test_unreachable_or_differently_scoped_registration_does_not_count_as_
     assert dead.gets == 1
 
 
+async def located(known: Known, cluster: str, order: OrderSeen = SEEN, *, transfer_claim: bool = True) -> OrderRef:
+    return await names_of(known).locate_children(ref(cluster), order, None, transfer_claim=transfer_claim)
+
+
 async def test_order_takes_over_children_made_under_a_former_name_of_its_cluster() -> None:
     known = Known({"renamed": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
-    found = await names_of(known).with_children(ref("renamed"), SEEN, None)
+    found = await located(known, "renamed")
     assert manifests.marks(found) == manifests.marks(ref("edge-1"))
     assert found.workflow_id == ref("renamed").workflow_id
     # The order holds the claim under its new name. The claim still records the children's name.
     assert known.management.objects[LEASE.plural, CLAIM]["spec"]["holderIdentity"] == ref("renamed").workflow_id
-    assert await names_of(known).with_children(ref("renamed"), SEEN, None) == found
+    assert await located(known, "renamed") == found
     assert len(known.management.patches) == 1
     known.clusters = {"edge-1": known.clusters["renamed"]}
-    assert await names_of(known).with_children(ref("edge-1"), SEEN, None) == ref("edge-1")
+    assert await located(known, "edge-1") == ref("edge-1")
 
 
-async def test_paused_order_does_not_take_over_the_claim_of_a_former_cluster_name() -> None:
+async def test_children_of_a_former_cluster_name_can_be_located_without_a_write() -> None:
     known = Known({"renamed": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
-    paused = SEEN.model_copy(update={"paused": "by a person"})
-    assert (await names_of(known).with_children(ref("renamed"), paused, None)).made_on == "edge-1"
+    assert (await located(known, "renamed", transfer_claim=False)).made_on == "edge-1"
     assert known.management.patches == []
 
 
 async def test_children_of_a_same_named_order_on_another_cluster_are_not_taken_over() -> None:
     known = Known({"edge-1": Held({"reporting": "u2"}), "edge-2": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
-    assert await names_of(known).with_children(ref("edge-2"), SEEN, None) == ref("edge-2")
+    assert await located(known, "edge-2") == ref("edge-2")
     del known.clusters["edge-1"]
     # Its cluster is gone, but this order never had a project.
-    assert await names_of(known).with_children(ref("edge-2"), SEEN.model_copy(update={"status": {}}), None) == ref(
-        "edge-2"
-    )
+    assert await located(known, "edge-2", SEEN.model_copy(update={"status": {}})) == ref("edge-2")
     assert known.management.patches == []
 
 
@@ -157,14 +158,14 @@ async def test_no_claim_is_taken_over_while_the_other_cluster_is_unreachable() -
     known = Known({"edge-1": dead, "restored": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
     with pytest.raises(AnotherName, match="delete the Secret that registers edge-1"):
-        await names_of(known).with_children(ref("restored"), SEEN, None)
+        await located(known, "restored")
     assert known.management.patches == []
 
 
 async def test_a_claim_of_the_management_cluster_is_never_taken_over() -> None:
     known = Known({"edge-1": Held({"reporting": "u1"})})
     known.claimed(ref(""))
-    assert await names_of(known).with_children(ref("edge-1"), SEEN, None) == ref("edge-1")
+    assert await located(known, "edge-1") == ref("edge-1")
     assert known.management.patches == []
 
 

@@ -249,12 +249,10 @@ async def _references(
     unread = []
 
     async def resolve(order: Order) -> None:
-        # The claim of a paused order is only read.
-        seen = OrderSeen(
-            uid=order.uid, plane_key=order.control_plane, spec=order.spec, status=order.status, paused="by the audit"
-        )
+        plane = by_key.get(order.control_plane)
+        seen = OrderSeen(uid=order.uid, plane_key=order.control_plane, spec=order.spec, status=order.status)
         try:
-            refs[order.uid] = await registered.with_children(order.ref, seen, by_key.get(order.control_plane))
+            refs[order.uid] = await registered.locate_children(order.ref, seen, plane, transfer_claim=False)
         except AnotherName as error:
             unread.append(Unread(cluster=order.cluster, what=order.ref.workflow_id, error=str(error)))
             del refs[order.uid]
