@@ -43,7 +43,10 @@ TEMPORAL_LOGIN = (
 """The settings for TLS and the API key. The Temporal of `c5c3-orders run` takes none of them."""
 
 LONGEST_STEP_SECONDS = 25
-"""The longest start-to-close time of a step: a shutdown that waits less cuts steps short."""
+"""The longest start-to-close time of a step: a shutdown that waits less cuts steps short.
+
+It repeats `payloads.START_TO_CLOSE`, whose module would import Temporal for every command. A test compares the two.
+"""
 
 
 class BadSettings(Exception):

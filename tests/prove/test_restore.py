@@ -127,27 +127,33 @@ async def test_child_without_an_id_fails_the_command_until_the_printed_line_is_r
     assert await real_stack.keystone.projects(name=team.name) == []
 
 
-@pytest.mark.parametrize("remedy", ["return", "accept"])
-async def test_project_that_korc_has_replaced_is_reported_and_neither_is_lost(real_stack, shell, tenants, remedy):
-    keystone, team = real_stack.keystone, tenants()
-    people = team.for_group()
+async def replace_project(real_stack, team) -> tuple[str, str]:
+    """Restores a team whose project was renamed, without `after-restore`. Returns the former and the new project id."""
     await team.ready()
     former = (await team.project.status())["projectID"]
     backup = await Backup(real_stack, team.orders).take()
     await change(real_stack, "project", former, name=unique("renamed"))
     async with backup.restored(status=False):
         await real_stack.start(*KORC)
-        (new,) = await until(lambda: keystone.projects(name=team.name), bool)
+        (new,) = await until(lambda: real_stack.keystone.projects(name=team.name), bool)
+    return former, new["id"]
+
+
+@pytest.mark.parametrize("remedy", ["return", "accept"])
+async def test_project_that_korc_has_replaced_is_reported_and_neither_is_lost(real_stack, shell, tenants, remedy):
+    keystone, team = real_stack.keystone, tenants()
+    people = team.for_group()
+    former, new = await replace_project(real_stack, team)
     message = (await team.project.reads("ProjectReady", "ProjectFailed", "ProjectProvisioned"))["message"]
     assert former in message
-    assert new["id"] in message
+    assert new in message
 
     if remedy == "return":
-        chosen, other = former, new["id"]
+        chosen, other = former, new
         async with stopped(real_stack):
             assert f"returns to project {former}" in await shell.run(COMMAND)
     else:
-        chosen, other = new["id"], former
+        chosen, other = new, former
         await shell.run(re.search("`(kubectl .*?)`", message)[1])
     for order in (team.project, team.role, people):
         await order.ready_with(projectID=chosen)
@@ -187,12 +193,7 @@ async def test_team_that_is_deleted_right_after_its_restore_leaves_no_user(real_
 async def test_deletion_or_revoke_leaves_a_replaced_project_without_roles(real_stack, shell, tenants, revoked):
     team = tenants()
     team.for_group()
-    await team.ready()
-    former = (await team.project.status())["projectID"]
-    backup = await Backup(real_stack, team.orders).take()
-    await change(real_stack, "project", former, name=unique("renamed"))
-    async with backup.restored(status=False):
-        await real_stack.start(*KORC)
+    former, _ = await replace_project(real_stack, team)
     await team.project.reads("ProjectReady", "ProjectFailed")
     if revoked:
         await shell.run("c5c3-orders revoke team-a --yes")

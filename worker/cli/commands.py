@@ -8,16 +8,19 @@ from __future__ import annotations
 import asyncio
 import logging
 import pkgutil
-from typing import TYPE_CHECKING, Any
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from worker.cli.errors import NotDone
-from worker.cli.reach import Reach, cause, settings
+from worker.cli.reach import CommandLineSettings, Reach, cause, settings
 from worker.runtime.start import allow_deep_objects, importing
 from worker.settings import BadSettings
 from workflows.reconcile.order import OrderRef
 
 if TYPE_CHECKING:
     from workflows.declaration.kind import Registry
+
+T = TypeVar("T")
 
 _FUNCTIONS = {
     "list": "listing.listing:run",
@@ -45,10 +48,7 @@ _SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_n
 
 def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
     """Runs a command with its parsed parameters. Raises NotDone for any failure."""
-    try:
-        loaded = settings(**{option: params.pop(option, None) for option in _SETTINGS})
-    except BadSettings as error:
-        raise NotDone(str(error), 2) from None
+    loaded = checked_settings(**{option: params.pop(option, None) for option in _SETTINGS})
     logging.basicConfig(level=logging.ERROR, format="%(message)s")
     logging.getLogger("worker.cli").setLevel(loaded.log_level.upper())
     allow_deep_objects()
@@ -60,9 +60,23 @@ def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
     if order := params.pop("order", None):
         params["ref"] = OrderRef(**order._asdict())
 
-    async def connected() -> object:
+    return run_connected(reach, lambda: function(reach, **params))
+
+
+def checked_settings(**flags: str | None) -> CommandLineSettings:
+    """Loads the settings. Raises NotDone with the exit code of a usage error if one is invalid."""
+    try:
+        return settings(**flags)
+    except BadSettings as error:
+        raise NotDone(str(error), 2) from None
+
+
+def run_connected(reach: Reach, work: Callable[[], Awaitable[T]]) -> T:
+    """Runs `work`, and then closes the connections. Raises NotDone for any failure."""
+
+    async def connected() -> T:
         async with reach:
-            return await function(reach, **params)
+            return await work()
 
     try:
         return asyncio.run(connected())
@@ -72,5 +86,5 @@ def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
         from temporalio.service import RPCError
 
         if isinstance(error, RPCError):
-            raise NotDone(f"Temporal at {loaded.temporal_address}: {error.message}") from None
+            raise NotDone(f"Temporal at {reach.settings.temporal_address}: {error.message}") from None
         raise NotDone(cause(error)) from None

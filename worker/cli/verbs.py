@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -14,6 +13,7 @@ import click
 from click import Context, Option, Parameter
 
 from worker.cli import arguments, errors
+from worker.runtime.imports import importing
 from workflows.api.kinds import Kind
 
 _OF_KUBECTL = ("apply", "create", "delete", "edit", "patch")
@@ -27,12 +27,8 @@ def kinds(ctx: Context) -> Sequence[Kind]:
 
 
 def _run(name: str, ctx: Context, params: dict[str, Any]) -> Any:
-    gc.disable()  # imports leave no garbage, so collecting would only delay them
-    try:
+    with importing():
         from worker.cli import commands
-    finally:
-        gc.freeze()
-        gc.enable()
     return commands.run(name, ctx.obj, params)
 
 

@@ -6,14 +6,13 @@ A program's code is imported after arguments and settings are checked, so that h
 from __future__ import annotations
 
 import argparse
-import gc
 import logging
 import os
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from typing import Any, NoReturn
 
+from worker.runtime.imports import importing as importing
 from worker.runtime.release import version
 from worker.settings import BadSettings, S, describe, load
 
@@ -65,20 +64,6 @@ def loaded(settings: type[S], parser: argparse.ArgumentParser, **given: Any) -> 
         return load(settings, **given)
     except BadSettings as error:
         parser.exit(1, f"{error}\n")
-
-
-@contextmanager
-def importing() -> Iterator[None]:
-    """Suspends garbage collection during a block of imports, and then exempts all existing objects from it.
-
-    Imported objects are permanent, so scanning them would only cost time.
-    """
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.freeze()
-        gc.enable()
 
 
 def leave(code: int) -> NoReturn:

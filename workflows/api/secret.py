@@ -26,3 +26,8 @@ class UserSecretSpec(LoginSecretSpec):
     """`spec.secret` of a KeystoneUser. The login is scoped to `projectRef`, and unscoped without it."""
 
     project_ref: NameRef | None = None
+
+
+def secret_name(order_name: str) -> str:
+    """Returns the name of an order's delivered Secret. People refer to this name, so it has no hash."""
+    return f"{order_name}-credentials"

@@ -10,6 +10,7 @@ from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET
 from workflows.api.meta import Meta
+from workflows.api.secret import secret_name
 from workflows.children.declared import Beside, Children
 from workflows.children.state import as_declared
 from workflows.reconcile.decision import Act, Decision, write
@@ -33,8 +34,7 @@ _DELIVERING = (
 
 
 def delivered_name(order: OrderRef) -> str:
-    """Returns `<name>-credentials`. People refer to this name, so it has no hash."""
-    return f"{order.name}-credentials"
+    return secret_name(order.name)
 
 
 DELIVERED_SECRET = Children(SECRET, Beside.ORDER, name=delivered_name)

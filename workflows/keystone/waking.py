@@ -12,15 +12,12 @@ from __future__ import annotations
 from datetime import datetime
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_ENDPOINT
 from workflows.children.waking import WAKE_UPS, wake, wake_if_due
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.keystone.teardown import inherited_role
 from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Seen
-
-_UPDATED = (*adoption.BY_NAME, KORC_ENDPOINT)
 
 
 def failed_at(child: Child) -> datetime | None:
@@ -62,7 +59,7 @@ def guarded_wake_up(child: Child, seen: Seen) -> tuple[Write, ...]:
 
 
 def _needs_guard(child: Child) -> bool:
-    return child.kind in _UPDATED and "resource" in child.spec and not child.deleting
+    return child.kind in adoption.UPDATED and "resource" in child.spec and not child.deleting
 
 
 def _wake_up_if_due(child: Child, seen: Seen) -> tuple[Write, ...]:

@@ -169,7 +169,7 @@ def decide_before_removal(order: OrderRef, children: Manifests, seen: Seen, *, s
     elif spare or is_detached or foreign_lease(children, grant, seen):
         writes = (*leaving_grant(children, seen), *_releasing(held))
     elif grant is not None and (former := _former_project(grant, children, seen)):
-        # K-ORC revokes the role only on the project with which it has replaced that one.
+        # K-ORC revokes the role on the new project only, so the revocation has to search the former project.
         writes = revocation.searching_on(assignment, former) if assignment else ()
     elif grant is not None:
         writes = taking(order, children, grant, seen)
@@ -181,10 +181,16 @@ def decide_before_removal(order: OrderRef, children: Manifests, seen: Seen, *, s
 
 
 def _former_project(grant: Grant, children: Manifests, seen: Seen) -> str:
-    """Returns the id of another project on which the order has claimed this role, or an empty string."""
+    """Returns the id of the project on which the order first granted the role, if K-ORC has replaced that project.
+
+    K-ORC does so after a restore if the project was renamed. `grant` then has the new id, and the order's Lease still
+    has the former id. The result is empty otherwise.
+    """
     for own in own_leases(children, seen):
         claimed = recorded_grant(own, to_group=grant.to_group)
-        if claimed is not None and claimed != grant and claimed._replace(project=grant.project) == grant:
+        if claimed is None or claimed.project == grant.project:
+            continue
+        if claimed.role == grant.role and claimed.actor == grant.actor:
             return claimed.project
     return ""
 

@@ -19,7 +19,8 @@ from watcher.settings import WatcherSettings
 from worker import __main__ as worker
 from worker.encryption import read_keys
 from worker.runtime.release import version
-from worker.settings import WATCHER_ONLY, BadSettings, ConnectionSettings, WorkerSettings, load
+from worker.settings import LONGEST_STEP_SECONDS, WATCHER_ONLY, BadSettings, ConnectionSettings, WorkerSettings, load
+from workflows.reconcile.payloads import START_TO_CLOSE
 
 
 @pytest.fixture(autouse=True)
@@ -165,3 +166,7 @@ def test_api_key_is_read_from_a_file_or_variable_and_never_printed(
     settings = load(ConnectionSettings)
     assert settings.api_key() == "s3cret"
     assert "s3cret" not in repr(settings)
+
+
+def test_shortest_shutdown_is_the_time_limit_of_a_step() -> None:
+    assert START_TO_CLOSE.total_seconds() == LONGEST_STEP_SECONDS

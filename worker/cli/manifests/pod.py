@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests.service import Service, orders
+from workflows.api.secret import secret_name
 
 _LOGIN_OPTIONS = (
     "AUTH_TYPE",
@@ -31,7 +32,7 @@ def spec(service: Service) -> Object:
     mounts = [{"name": name, "mountPath": str(service.mount_path / name), "readOnly": True} for name in names]
     return {
         "containers": [{"name": service.name, "env": env, "volumeMounts": mounts}],
-        "volumes": [{"name": name, "secret": {"secretName": _secret_name(name)}} for name in names],
+        "volumes": [{"name": name, "secret": {"secretName": secret_name(name)}} for name in names],
     }
 
 
@@ -67,11 +68,7 @@ def _messaging(service: Service) -> list[Object]:
 
 
 def _delivered(variable: str, order: str, key: str, *, optional: bool = False) -> Object:
-    reference: Object = {"name": _secret_name(order), "key": key}
+    reference: Object = {"name": secret_name(order), "key": key}
     if optional:
         reference["optional"] = True
     return {"name": variable, "valueFrom": {"secretKeyRef": reference}}
-
-
-def _secret_name(order: str) -> str:
-    return f"{order}-credentials"

@@ -20,14 +20,14 @@ from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import show
 from worker.cli.arguments import Assignment, ProjectName
+from worker.cli.commands import checked_settings, run_connected
 from worker.cli.errors import NotDone, complain, plain
 from worker.cli.keystone import login, stored
 from worker.cli.keystone.lists import Failed, Lists
 from worker.cli.names import place, some
 from worker.cli.plane import projects, roles
 from worker.cli.plane.consents import Change, Consents, Effect
-from worker.cli.reach import Reach, cause, settings
-from worker.settings import BadSettings
+from worker.cli.reach import Reach
 from workflows.api import probed
 from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, NAMESPACE
@@ -77,21 +77,13 @@ def run(
     **given: Any,
 ) -> None:
     """Runs `assign` or `unassign`. Prints its result on stdout, and its notes on stderr. Raises NotDone."""
+    reach = Reach(None, checked_settings(), kubeconfig, context)
 
-    async def connected() -> tuple[Edited, list[str]]:
-        async with Reach(None, settings(), kubeconfig, context) as reach:
-            management = (await reach.clusters()).management
-            return await command(_Target(reach, management, namespace, name, dry_run), **given)
+    async def edit() -> tuple[Edited, list[str]]:
+        management = (await reach.clusters()).management
+        return await command(_Target(reach, management, namespace, name, dry_run), **given)
 
-    try:
-        edited, notes = asyncio.run(connected())
-    except NotDone:
-        raise
-    except BadSettings as error:
-        raise NotDone(str(error), 2) from None
-    except Exception as error:
-        raise NotDone(cause(error)) from None
-
+    edited, notes = run_connected(reach, edit)
     if output in show.DATA:
         show.data(edited, output)
     else:

@@ -26,7 +26,7 @@ from worker.cli.keystone.authority import Authority
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, Admin
 from worker.cli.manifests import printing
-from worker.cli.names import place
+from worker.cli.names import place, some
 from worker.cli.plane import roles
 from worker.cli.plane.consents import Consents
 from workflows.api.controlplane import ControlPlane
@@ -157,9 +157,8 @@ def _consents(
     consents.assign(assign)
     consents.allow_services(allow_services)
     if removed := sorted(_places(before) - _places(consents)):
-        more = f" and {len(removed) - _NAMED} more" if len(removed) > _NAMED else ""
         complain(
-            f"warning: applying this can freeze the orders of {', '.join(removed[:_NAMED])}{more}, which the live plane"
+            f"warning: applying this can freeze the orders of {some(removed, _NAMED)}, which the live plane"
             " admits. --keep-assigned keeps them"
         )
     elif not (consents.entries or consents.services):

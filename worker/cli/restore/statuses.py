@@ -19,8 +19,6 @@ from workflows.logins import passwords
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.times import rfc3339
 
-_UPDATED = (*adoption.BY_NAME, kinds.KORC_ENDPOINT)
-"""The kinds whose resource K-ORC makes match the spec."""
 _GRANTED = (kinds.KORC_ROLE, kinds.KORC_KEYSTONE_GROUP, kinds.KORC_PROJECT)
 """The kinds that a RoleAssignment can import by a name. A new search would miss a resource that was renamed."""
 _REPORTED_FIELDS = ("name", "type", "interface", "url", "description", "tags")
@@ -47,7 +45,11 @@ def restoring(child: Child, inventory: Inventory) -> Object | None:
 
 
 def lacks_id(child: Child, inventory: Inventory) -> bool:
-    """True if K-ORC would search for the child's resource by its name or URL, and create one if there is none."""
+    """True if the backup has no id for a project, user, service or endpoint that needs one.
+
+    K-ORC would then search by name or URL, and could adopt a foreign resource or create a second one. A child with an
+    interim name needs no id, because that name matches only its own resource.
+    """
     if not _is_in_use(child) or not _is_updated(child):
         return False
     return not ids.has_interim_name(child) and not inventory.id_of(child)
@@ -68,7 +70,7 @@ def _is_in_use(child: Child) -> bool:
 
 
 def _is_updated(child: Child) -> bool:
-    return child.kind in _UPDATED and adoption.is_managed(child)
+    return child.kind in adoption.UPDATED and adoption.is_managed(child)
 
 
 def _of_assignment(assignment: Child, inventory: Inventory) -> Object | None:

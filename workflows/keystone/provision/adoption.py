@@ -20,12 +20,15 @@ from collections.abc import Mapping
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
+from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
 from workflows.keystone import korc
 from workflows.keystone.korc import declared_resource
 
 BY_NAME = {KORC_PROJECT: ("name", "domainRef"), KORC_USER: ("name", "domainRef"), KORC_SERVICE: ("type", "name")}
 """The kinds that K-ORC adopts and deletes by name, with the fields by which it searches."""
+
+UPDATED = (*BY_NAME, KORC_ENDPOINT)
+"""The kinds whose resource K-ORC updates to match the spec."""
 
 ENDPOINT_FIELDS = ("serviceRef", "interface", "url")
 """The fields by which K-ORC searches for an Endpoint."""
