@@ -194,6 +194,24 @@ async def test_shared_type_is_a_finding_and_a_region_that_korc_cannot_set_is_a_n
 
 
 @story_test
+async def test_endpoint_that_was_moved_to_another_service_is_reported_and_resynced(story):
+    await story.edit_plane(
+        namespaceAssignments=[{"namespace": story.tenant, "allowedRoles": ["member"], "allowCatalogEntries": True}]
+    )
+    ref = OrderRef(kind=kinds.KEYSTONE_CATALOG_ENTRY.kind, cluster="", namespace=story.tenant, name="zones")
+    await story.order(ref, serviceType="dns", endpoints=[{"interface": "public", "url": "https://dns.example.org"}])
+    await story.serve(ref)
+    (endpoint,) = story.keystone.list("Endpoint", {})
+    fields = story.keystone.rows[endpoint].fields
+    remedy = f"openstack endpoint set --service {fields['serviceID']} {endpoint}"
+    fields["serviceID"] = story.keystone.add("Service", "theirs", type="image")
+
+    found = await story.audit(resync=True)
+    assert [(each.problem, each.remedy) for each in found.findings] == [(Problem.CHANGED, remedy)]
+    assert found.resynced == (ref.workflow_id,)
+
+
+@story_test
 async def test_audit_judges_ownership_like_the_steps_and_names_the_stores_mount(story):
     (place,) = (each for each in story.admin.objects if each[:2] == ("pushsecrets", story.tenant))
     await story.admin.patch(kinds.PUSH_SECRET, *place[1:], {"metadata": {"labels": None}})

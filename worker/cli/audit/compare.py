@@ -22,6 +22,7 @@ from workflows.api.lockout import Lockout
 from workflows.children.state import command_to_recreate
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
+from workflows.keystone.resync import messages, record
 from workflows.lockout.projects import is_made
 from workflows.reconcile.naming import keystone_name_key
 
@@ -31,6 +32,8 @@ _NOUN_OF = {
     kinds.KORC_SERVICE: "service",
     kinds.KORC_ENDPOINT: "endpoint",
 }
+_KEYSTONE_FIELDS = {"serviceID": "service_id"}
+"""The fields that Keystone names differently from K-ORC."""
 
 _ORDER_AGAIN = "Delete the order and create it again, and likewise the orders that refer to it."
 _ELSEWHERE = (
@@ -173,11 +176,14 @@ def _enabled_or_not(
 def _changed(noun: str, owned: Owned, row: Row) -> Iterator[AuditFinding]:
     if not korc.up_to_date(owned.child):
         return  # the order reports that K-ORC has yet to apply a change
-    declared = _declared(owned)
-    for field in ("name", "type", "interface", "url"):
-        if field in declared and str(row.get(field, "")).strip() != declared[field].strip():
-            text = f"{_named(noun, owned)} has the {field} {row.get(field)!r}"
-            remedy = f"openstack {noun} set --{field} {quote(declared[field])} {owned.child.status.id}"
+    expected = record.expected(owned.child, region="")
+    expected.pop("region", None)  # `_endpoints` checks it
+    for field, value in expected.items():
+        actual = row.get(_KEYSTONE_FIELDS.get(field, field))
+        if str(actual or "").strip() != value.strip():
+            option = messages.OPTIONS.get(field, field)
+            text = f"{_named(noun, owned)} has the {option} {actual!r}"
+            remedy = f"openstack {noun} set --{option} {quote(value)} {owned.child.status.id}"
             problem = Problem.RENAMED if field == "name" else Problem.CHANGED
             yield owned.finding(problem, text, remedy, confirmable=True)
 

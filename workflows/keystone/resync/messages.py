@@ -15,7 +15,7 @@ from workflows.keystone.resync.record import RecordedFinding
 from workflows.reconcile.order import OrderRef
 
 _NOUNS = {kinds.KORC_APPLICATION_CREDENTIAL: "application credential"}
-_OPTIONS = {"serviceID": "service"}
+OPTIONS = {"serviceID": "service"}
 """The options of `openstack … set` that are not named like their field."""
 
 _ORDER_AGAIN = "Delete this order and create it again, and likewise the orders that refer to it."
@@ -108,7 +108,7 @@ def _changed(child: Child, finding: RecordedFinding, region: str) -> str:
         options.append("--enable")
     expected = record.expected(child, region)
     for field, value in finding.changed.items():
-        option = _OPTIONS.get(field, field)
+        option = OPTIONS.get(field, field)
         changes.append(f"was renamed to {value!r}" if field == "name" else f"was given the {option} {value!r}")
         options.append(f"--{option}={quote(expected.get(field, ''))}")
     command = f"openstack {_noun(child)} set {' '.join(options)} {child.status.id}"
