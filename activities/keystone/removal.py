@@ -17,7 +17,7 @@ from workflows.keystone.provision import adoption
 from workflows.keystone.teardown.confirmation import substitutes
 from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, decide_consumers
 from workflows.keystone.teardown.removal import KORC
-from workflows.keystone.teardown.revocation import replaced_projects, revocations
+from workflows.keystone.teardown.revocation import projects_of_other_orders, revocations
 from workflows.reconcile.naming import CLAIMS, claim_name, keystone_name_key
 from workflows.reconcile.observed import child_of
 
@@ -75,9 +75,10 @@ async def read_joined(ctx: StepContext, projection: Projection) -> None:
     """Reads the role, user, group and project of each role assignment that is being revoked.
 
     A probe for the assignment refers to these objects, and works only while they exist. So the substitute for a
-    missing role or group is read too.
+    missing role or group is read too. The project is read before the revocation begins, because one step can finish the
+    revocation, and K-ORC may have replaced the project on which the role was granted.
     """
-    await projection.get_missing(*replaced_projects(projection.seen))
+    await projection.get_missing(*projects_of_other_orders(ctx.marks, projection.seen))
     for revoking in revocations(ctx.marks, projection.seen):
         await projection.get_missing(*revoking.joined)
         await projection.get_missing(*substitutes(revoking, {}, projection.seen).values())

@@ -145,7 +145,4 @@ async def withdraw_role(ctx: StepContext, lockout: Lockout) -> Progress:
         await projection.list(ctx.plane.namespace, listed)
         await read_joined(ctx, projection)
         await _read_made_grant(ctx, projection)
-        # The project shows whether K-ORC has replaced the one on which the role was granted.
-        joined = claim.joined_now(ctx.children, projection.seen)
-        await projection.get_missing(*(body for body in joined if body["kind"] == KORC_PROJECT))
         return await projection.drive(withdraw)

@@ -169,10 +169,14 @@ def searching_on(assignment: Child, project_id: str) -> tuple[Write, ...]:
     return (annotate(reference_to(assignment), ON_PROJECT, project_id),)
 
 
-def replaced_projects(seen: Seen) -> list[Body]:
-    """Returns the Projects of the assignments that `searching_on` has marked. Read them before a revocation begins."""
-    marked = (child for child in seen.of_kind(KORC_ROLE_ASSIGNMENT) if ON_PROJECT in child.metadata.annotations)
-    return [reference(KORC_PROJECT, each.metadata.namespace, each.spec["resource"]["projectRef"]) for each in marked]
+def projects_of_other_orders(marks: Marks, seen: Seen) -> list[Body]:
+    """Returns the Projects of other orders on which this order has a role. A revocation checks that they are usable."""
+    projects: list[Body] = []
+    for assignment in seen.of_kind(KORC_ROLE_ASSIGNMENT):
+        name = korc.declared_resource(assignment).get("projectRef", marks.prefix)
+        if not name.startswith(marks.prefix):
+            projects.append(reference(KORC_PROJECT, assignment.metadata.namespace, name))
+    return projects
 
 
 def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
