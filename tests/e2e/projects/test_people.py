@@ -8,16 +8,38 @@ import json
 from collections.abc import Callable
 from typing import Any
 
+import grpc.aio
 import pytest
 from temporalio.api.common.v1 import WorkflowExecution
-from temporalio.api.workflowservice.v1 import SignalWorkflowExecutionRequest
+from temporalio.api.workflowservice.v1 import SignalWorkflowExecutionRequest, WorkflowServiceStub
 from temporalio.exceptions import WorkflowAlreadyStartedError
 
 from deploy.local import kube
+from deploy.local.parts import temporal
 from tests.support.stack.stage import Order, Plane, Stage, until
 
 pytestmark = pytest.mark.timeout(1800)
 Place = Callable[..., Order]
+
+
+async def signal_like_tctl(address: str, workflow_id: str, name: str) -> None:
+    """Sends the request of `tctl workflow signal`, as `signalWorkflow` in the source of tctl 1.18 builds it.
+
+    It has no input and no request id. The SDK is not used, because the server checks the client's name and version.
+    """
+    request = SignalWorkflowExecutionRequest(
+        namespace="default",
+        workflow_execution=WorkflowExecution(workflow_id=workflow_id),
+        signal_name=name,
+        identity="tctl@somewhere",
+    )
+    headers = (
+        ("client-name", "temporal-cli"),
+        ("client-version", "1.18.0"),
+        ("supported-server-versions", ">=1.0.0 <2.0.0"),
+    )
+    async with grpc.aio.insecure_channel(address) as channel:
+        await WorkflowServiceStub(channel).SignalWorkflowExecution(request, metadata=headers, timeout=30)
 
 
 @pytest.mark.row("T01")
@@ -62,15 +84,7 @@ async def test_resync_by_temporal_cli_signal_or_update_each_causes_a_reconciliat
     await until(order.describe, lambda found: not found["pending"])
     passes = await order.passes()
 
-    # Like the older tctl: no input and nothing that an SDK would add.
-    await real_stack.temporal.workflow_service.signal_workflow_execution(
-        SignalWorkflowExecutionRequest(
-            namespace="default",
-            workflow_execution=WorkflowExecution(workflow_id=order.workflow_id),
-            signal_name="resync",
-            identity="tctl@somewhere",
-        )
-    )
+    await signal_like_tctl(temporal.address(real_stack.stack), order.workflow_id, "resync")
     await until(order.passes, lambda now: now >= passes + 1)
 
     answer: dict[str, Any] = await order.handle.execute_update("resync_now", result_type=dict)
