@@ -11,6 +11,7 @@ import, and carries both as imported.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from enum import StrEnum
 
 from workflows.api.child import Child
@@ -31,7 +32,7 @@ BEFORE = "c5c3.io/before-lockout"
 
 _READ_FOR = "c5c3.io/read-for-lockout"
 """Annotation of the child: the time of the last request for which an import has read its resource."""
-_MISSED = "c5c3.io/missed-by-lockout"
+MISSED = "c5c3.io/missed-by-lockout"
 """Annotation of the child: one import has not found its resource."""
 
 _HELPER = "-lockout"
@@ -162,15 +163,27 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
 
 
 def _enable(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
-    """Sets `enabled` in the child's spec. A project is read first, because it may have got tags during the lockout."""
-    message = "It is about to be enabled."
-    if child.kind != KORC_PROJECT:
-        return pending(what, message, [_write(child, children, None, enabled=True)])
+    def enabling(probe: Child | None) -> Write:
+        return _write(child, children, probe, enabled=True)
+
+    return read_and_write(what, "It is about to be enabled.", child, enabling, children, seen)
+
+
+def read_and_write(
+    what: str, message: str, child: Child, change: Callable[[Child | None], Write], children: Manifests, seen: Seen
+) -> Progress:
+    """Changes the child's spec once an import has found its resource. Records that the resource is gone otherwise.
+
+    If it was deleted during the lockout, the write would make K-ORC 3 adopt and change another resource of its name.
+
+    change  makes the write from the import, which is None if K-ORC cannot import the resource by its id
+    """
+    if not lookup.is_importable(child.status.id):
+        return pending(what, message, [change(None)])
     probe = _read(what, child, children, seen)
     if isinstance(probe, Progress):
         return probe
-    writes = [_write(child, children, probe, enabled=True), write(Act.DELETE, reference_to(probe))]
-    return pending(what, message, writes)
+    return pending(what, message, [change(probe), write(Act.DELETE, reference_to(probe))])
 
 
 def _read(what: str, child: Child, children: Manifests, seen: Seen) -> Child | Progress:
@@ -202,10 +215,10 @@ def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> Progr
 
     The child's spec is not written, because K-ORC could then adopt another resource.
     """
-    if _MISSED not in child.metadata.annotations:
+    if MISSED not in child.metadata.annotations:
         # No proof has preceded the first probe, because that nearly always finds the resource. So it is repeated.
         again = [write(Act.DELETE, body) for body in (*wanted.probes, reference_to(proof))]
-        return pending(what, wanted.message, [*again, annotate(reference_to(child), _MISSED, "true")])
+        return pending(what, wanted.message, [*again, annotate(reference_to(child), MISSED, "true")])
     record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
     return pending(what, "It is gone from Keystone.", [record])
 
@@ -273,7 +286,7 @@ def _write(
     """
     by_hand = adoption.changed_by_hand(child, probe) if probe else {}
     change = {
-        "metadata": {"annotations": {**(annotations or {}), _MISSED: None}},
+        "metadata": {"annotations": {**(annotations or {}), MISSED: None}},
         "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {**by_hand, "enabled": enabled}},
     }
     log = "enabled after a lockout" if enabled else "disabled for a lockout"

@@ -100,10 +100,11 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
         return pending(what, f"K-ORC has not reported its password yet ({korc.quoted(user)}).", state.writes)
     if current < number:
         change = {
-            "metadata": {"annotations": {passwords.GENERATION: str(number)}},
+            "metadata": {"annotations": {passwords.GENERATION: str(number), disabling.MISSED: None}},
             "spec": {"resource": {"passwordRef": children.name(f"{passwords.STEM}{number}")}},
         }
-        return pending(what, message, [patch(reference_to(user), change)])
+        replacing = patch(reference_to(user), change)
+        return disabling.read_and_write(what, message, user, lambda _probe: replacing, children, seen)
     if not passwords.is_applied(children, user, current):
         state = decide_child(reference_to(user), children.marks, seen)
         return pending(what, f"Keystone does not have its new password yet ({korc.quoted(user)}).", state.writes)

@@ -139,6 +139,18 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
         somebody edits the K-ORC Project of 'one'; a minute passes
         """,
     ),
+    "a user that is replaced while the namespace is revoked": (
+        Services,
+        MAIN,
+        """
+        the order 'one' is placed; a minute passes
+        nothing happens; a minute passes
+        the namespace is revoked; a minute passes
+        nothing happens; a minute passes
+        somebody deletes the User in Keystone and creates another one
+        the revocation is undone; a minute passes
+        """,
+    ),
     "a project that nobody could see": (
         Projects,
         V3_PRE,

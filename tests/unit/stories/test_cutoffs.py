@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.fakes.rules import MAIN
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
@@ -138,6 +139,30 @@ async def test_a_foreign_user_that_has_taken_the_name_is_left_alone(story):
     assert all_done(accesses)
     assert "gone from Keystone" in accesses[0].message
     assert user_row(story).fields["enabled"]
+
+
+@story_test
+async def test_undo_leaves_a_user_alone_that_has_taken_the_name_during_the_lockout(story):
+    story.korc.version = MAIN
+    lockout = LockedOut(story)
+    await lockout.take()
+    story.keystone.remove(story.keystone.id_of("User", "one-user"))
+    story.keystone.add("User", "one-user")
+    story.delivered.clear()
+    (user,) = await lockout.undo()
+    assert (user.final, user.message, story.keystone.trespasses) == (True, "It is gone from Keystone.", [])
+
+
+@in_memory(Entries)
+async def test_undo_does_not_make_an_endpoint_again_that_was_deleted_during_the_lockout(story):
+    story.korc.version = MAIN
+    await story.is_placed("one")
+    await story.turns(12)
+    lockout = LockedOut(story)
+    await lockout.take()
+    story.keystone.remove(*story.keystone.list("Endpoint", {}))
+    (endpoint,) = await lockout.give_back()
+    assert (endpoint.message, story.rows("Endpoint")) == ("It is gone from Keystone.", [])
 
 
 @story_test
