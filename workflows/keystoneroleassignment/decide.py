@@ -89,7 +89,9 @@ def decide(request: Request, seen: Seen) -> Decision:
     if frozen := existing.check_consent(request.order, children.plane, seen.of(request.joined["projectID"])):
         return Decision(verdict=frozen)
     if _is_left_by_earlier_order(request.role, request.group, request.assignment, children, seen):
-        return _remove_leftovers(request, seen)
+        return _start_anew(request, "An earlier order of this name has left another assignment.", seen)
+    if _is_losing_import(children, seen) or revocations(children.marks, seen):
+        return _start_anew(request, "The former assignment is revoked before the role is granted again.", seen)
 
     live = claim.assignment_of(children, seen)
     made = claim.made_grant(children, seen)
@@ -248,7 +250,7 @@ def _could_make(children: Manifests, child: Child) -> bool:
 
 
 def _is_left_by_earlier_order(role: str, group: Group | None, wanted: Body, children: Manifests, seen: Seen) -> bool:
-    """True if the children are for another role, user, group or project, or are being revoked.
+    """True if the children are for another role, user, group or project.
 
     Children outlive an order whose finalizer was removed by hand. They cannot be edited for the next order of that
     name, because K-ORC keeps the id of an import whose filter changes.
@@ -258,9 +260,19 @@ def _is_left_by_earlier_order(role: str, group: Group | None, wanted: Body, chil
     if group is not None and imports_another(group, children, seen):
         return True
     assignment = children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
-    if assignment is not None and not includes(korc.declared_resource(assignment), wanted["spec"]["resource"]):
-        return True
-    return bool(revocations(children.marks, seen))
+    return assignment is not None and not includes(korc.declared_resource(assignment), wanted["spec"]["resource"])
+
+
+def _is_losing_import(children: Manifests, seen: Seen) -> bool:
+    """True if the import of the assignment's role or group is being deleted.
+
+    K-ORC holds the import until the assignment is gone. That needs a confirmed revocation, because the next import may
+    not find the same role or group, and nothing would then track the grant.
+    """
+    if claim.assignment_of(children, seen) is None:
+        return False
+    imports = (children.own(kind, _SUFFIXES[kind], seen) for kind in (KORC_ROLE, KORC_KEYSTONE_GROUP))
+    return any(live is not None and live.deleting for live in imports)
 
 
 def _imports_another_role(role: str, children: Manifests, seen: Seen) -> bool:
@@ -271,8 +283,8 @@ def _imports_another_role(role: str, children: Manifests, seen: Seen) -> bool:
     return any(keystone_name_key(name) != keystone_name_key(role) for name in names if name)
 
 
-def _remove_leftovers(request: Request, seen: Seen) -> Decision:
-    """Removes the children that an earlier order of this name has left, and returns the False condition meanwhile.
+def _start_anew(request: Request, cause: str, seen: Seen) -> Decision:
+    """Revokes the grant and removes the children. Returns the False condition meanwhile, which begins with `cause`.
 
     Children that this kind would never create stay, unless they refer to a child that is removed.
     """
@@ -282,9 +294,7 @@ def _remove_leftovers(request: Request, seen: Seen) -> Decision:
         own_names = {children.name(suffix) for suffix in _SUFFIXES.values()}
         kept = unknown.names_to_keep(_unknown_children(children, seen), must_go=lambda name: name in own_names)
         removing = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: name in kept)
-    message = (
-        f"An earlier order of this name has left another assignment. The order waits for {'; '.join(removing.left)}."
-    )
+    message = f"{cause} The order waits for {'; '.join(removing.left)}."
     return Decision(
         verdict=_waiting(message), writes=removing.writes, fields=dict.fromkeys(request.joined), linger=True
     )

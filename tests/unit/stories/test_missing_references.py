@@ -130,3 +130,21 @@ async def test_lockout_revokes_the_role_although_an_import_is_deleted_and_a_gate
     await lockout.undo()
     await story.turns(4)
     assert (ready(await story.find("one")), len(story.granted()), sorted(children(story, ref))) == (True, 1, before)
+
+
+@pytest.mark.parametrize("turns", range(4))
+@pytest.mark.parametrize("missing", ["role", "group"])
+@in_memory(Groups)
+async def test_role_ends_although_an_import_was_deleted_before_an_outage_and_a_rename(story, missing, turns):
+    ref = story.ref("one")
+    id_ = (await story.find("one"))["status"][f"{missing}ID"]
+    await delete_child(story, ref, missing)
+    await story.turns(turns, 1)
+    await story.keystone_stops()
+    await story.turns(8, 8)
+    story.keystone.rows[id_].fields["name"] = "renamed"
+    await story.keystone_answers()
+    await story.rests()
+    await story.delete("one")
+    await story.rests()
+    assert (await story.find("one"), story.granted(), children(story, ref)) == (None, [], [])
