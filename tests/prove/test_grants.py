@@ -9,8 +9,8 @@ from contextlib import asynccontextmanager
 import pytest
 
 from deploy.local import kube
-from tests.support.stack.stage import CP, PLANES, Object, Stage, unique
-from tests.support.stack.tenants import Ordered, Tenant, Tenants
+from tests.support.stack.stage import CP, PLANES, Object, Stage, unique, until
+from tests.support.stack.tenants import CHILD_RESOURCES, Ordered, Tenant, Tenants
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -98,6 +98,26 @@ async def test_resync_finds_that_a_group_or_a_role_was_renamed(real_stack: Stage
     assert await roles_of(real_stack, group) == []
     for collection, row in (("groups", group), ("groups", successor), ("roles", role)):
         await keystone.delete(collection, row["id"])
+
+
+async def test_role_ends_although_the_import_of_its_renamed_group_was_deleted_in_an_outage(
+    real_stack: Stage, tenants: Tenants
+) -> None:
+    keystone = real_stack.keystone
+    tenant = tenants()
+    name = unique("crew")
+    group = await keystone.create("groups", name=name, domain_id="default")
+    async with allowing(real_stack, allowedGroups=[{"name": name}]):
+        order = for_group(tenant, name)
+        await tenant.ready(tenant.project, order)
+        await keystone.request("PATCH", f"/groups/{group['id']}", {"group": {"name": f"{name}-former"}})
+        async with real_stack.without("keystone"):
+            await real_stack.delete("management", CHILD_RESOURCES["Group"], CP.namespace, f"{order.prefix}group")
+            await until(order.status, lambda status: all(each["status"] == "False" for each in status["conditions"]))
+        await order.delete()
+        await order.gone(300)
+    assert await roles_of(real_stack, group) == []
+    await keystone.delete("groups", group["id"])
 
 
 async def test_existing_project_keeps_its_own_grants_and_loses_the_ordered_ones(
