@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 from datetime import UTC, datetime
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -13,6 +14,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Registration, Unregistered
 from activities.orders.cluster_names import AnotherName, ClusterNames
 from activities.orders.lockouts import LockoutReader
+from activities.orders.shared import Orders
 from tests.support.fakes.apiserver import FakeApiServer
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, Kind
@@ -116,8 +118,8 @@ async def test_unreachable_or_differently_scoped_registration_does_not_count_as_
     assert dead.gets == 1
 
 
-async def located(known: Known, cluster: str, order: OrderSeen = SEEN, *, transfer_claim: bool = True) -> OrderRef:
-    return await names_of(known).locate_children(ref(cluster), order, None, transfer_claim=transfer_claim)
+async def located(known: Known, cluster: str, order: OrderSeen = SEEN) -> OrderRef:
+    return await names_of(known).locate_children(ref(cluster), order, None, transfer_claim=True)
 
 
 async def test_order_takes_over_children_made_under_a_former_name_of_its_cluster() -> None:
@@ -134,10 +136,12 @@ async def test_order_takes_over_children_made_under_a_former_name_of_its_cluster
     assert await located(known, "edge-1") == ref("edge-1")
 
 
-async def test_children_of_a_former_cluster_name_can_be_located_without_a_write() -> None:
+async def test_paused_order_does_not_take_over_the_claim_of_a_former_cluster_name() -> None:
     known = Known({"renamed": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
-    assert (await located(known, "renamed", transfer_claim=False)).made_on == "edge-1"
+    activities = SimpleNamespace(_cluster_names=names_of(known))
+    paused = SimpleNamespace(order=SEEN.model_copy(update={"paused": "by a person"}), plane=None)
+    assert (await Orders._locate_children(activities, ref("renamed"), paused)).made_on == "edge-1"
     assert known.management.patches == []
 
 
