@@ -63,6 +63,7 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
         if name.endswith("-tenant"):
             step.add_argument("namespace", help="The ControlPlane's namespace, or the one that gets the store.")
             step.add_argument("--kubeconfig", required=True, metavar="FILE", help="The management cluster.")
+            step.add_argument("--context", metavar="NAME", help="The kubeconfig's context. Default: its current one.")
             step.add_argument("--kubectl", default="kubectl", help="The kubectl to use.")
         if name == "setup-database-tenant":
             step.add_argument("plane", help="The ControlPlane's name.")
@@ -72,7 +73,7 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
 
 def run(options: argparse.Namespace) -> None:
     if options.step == "setup-eso-tenant":
-        cluster = Cluster(options.kubeconfig, options.kubectl)
+        cluster = Cluster(options.kubeconfig, options.kubectl, options.context)
         objects = tenant_store(options.namespace, options.url, options.openbao_namespace)
         cluster.apply(objects)
         for each in objects:
@@ -83,7 +84,7 @@ def run(options: argparse.Namespace) -> None:
     connection = Connection(options.url, options.ca, cert, _read(options.token_file), options.openbao_namespace)
     bootstrap = Bootstrap(connection, overwrite=getattr(options, "overwrite", False), report=print)
     if options.step == "setup-database-tenant":
-        cluster = Cluster(options.kubeconfig, options.kubectl)
+        cluster = Cluster(options.kubeconfig, options.kubectl, options.context)
         bootstrap.database_tenant(*tenant(cluster, options.namespace, options.plane, options.address))
     if options.step == "setup-operator":
         bootstrap.operator(options.operator_service_account, options.operator_namespace)

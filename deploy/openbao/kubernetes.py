@@ -20,10 +20,11 @@ Object = dict[str, Any]
 
 @dataclass(frozen=True)
 class Cluster:
-    """A cluster by its kubeconfig."""
+    """A cluster by its kubeconfig. Without `context`, the kubeconfig's current context is used."""
 
     kubeconfig: str
     kubectl: str = "kubectl"
+    context: str | None = None
 
     def get(self, resource: str, namespace: str, name: str) -> Object:
         """One object; absent is an error."""
@@ -36,7 +37,9 @@ class Cluster:
         self._run("apply", *flags, stdin=text)
 
     def _run(self, *args: str, stdin: str | None = None) -> str:
-        argv = (self.kubectl, f"--kubeconfig={self.kubeconfig}", "--request-timeout=30s", *args)
+        argv = [self.kubectl, f"--kubeconfig={self.kubeconfig}", "--request-timeout=30s", *args]
+        if self.context:
+            argv.append(f"--context={self.context}")
         try:
             done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=60, check=False)
         except (OSError, subprocess.TimeoutExpired) as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -196,3 +197,14 @@ def test_a_tenants_store_names_openbaos_namespace_only_if_there_is_one() -> None
     plain, nested = (tenant_store("team-a", "https://b", each)[-1] for each in (None, "cloud"))
     assert "namespace" not in plain["spec"]["provider"]["vault"]
     assert nested["spec"]["provider"]["vault"]["namespace"] == "cloud"
+
+
+@pytest.mark.parametrize("context", [[], ["--context=management"]])
+def test_kubectl_gets_a_context_only_if_one_is_given(context: list[str], tmp_path: Path) -> None:
+    kubectl = tmp_path / "kubectl"
+    kubectl.write_text('#!/bin/sh\necho "$@" > "$0.arguments"\n')
+    kubectl.chmod(0o755)
+    options = ["--url=https://bao.example", "--kubeconfig=unread", f"--kubectl={kubectl}", *context]
+    assert main(["setup-eso-tenant", "team", *options]) == 0
+    arguments = (tmp_path / "kubectl.arguments").read_text().split()
+    assert [each for each in arguments if each.startswith("--context")] == context
