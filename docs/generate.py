@@ -2,14 +2,18 @@
 
 A table stands between the lines `<!-- generated: fields keystoneprojects spec -->` and `<!-- end generated -->`. The
 first line names a function of this module and its arguments. A test fails while a page is out of date.
+
+The fields and rules that the kinds share are on the page kinds/common.md. A kind's table links to that page in place
+of the rows that read the same there. A row that differs stays in the kind's table.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from functools import cache
 from pathlib import Path
-from typing import Any, Literal, get_args, get_origin
+from typing import Any, Literal, NamedTuple, get_args, get_origin
 
 import click
 import yaml
@@ -27,7 +31,12 @@ PLANES = "upstream/controlplanes"
 Schema = dict[str, Any]
 
 _REGION = re.compile(r"^(<!-- generated: ([^\n]+) -->\n)(?:(?!<!--)[^\n]*\n)*(<!-- end generated -->)?", re.M)
-_SPEC_HEAD = ("field", "type", "required", "bounds and default", "meaning")
+_COMMON_FIELDS = {
+    "spec": ("controlPlaneRef.*", "secret", "secret.cloudName", "secret.formats", "secret.caFile"),
+    "status": ("observedGeneration", "lastHandledResyncAt", "secretName", "secretKeys"),
+}
+_COMMON_RULES = ("metadata.name", "controlPlaneRef.", "rotation.")
+"""The beginnings of the common rules' messages."""
 _OMITTED = ("apiVersion", "kind", "metadata")
 _BOUNDS = (
     ("minLength", "at least {} characters"),
@@ -46,40 +55,68 @@ _SETTING_BOUNDS = (
 )
 
 
+class Row(NamedTuple):
+    """A field in a table. All texts but the path are Markdown."""
+
+    path: str
+    type: str
+    required: bool
+    meaning: str
+    bounds: str = ""
+
+
 def definition(plural: str) -> Schema:
     """Returns the CRD in deploy/crds/<plural>.yaml."""
     return dict(yaml.load((CRDS / f"{plural}.yaml").read_text(), yaml.CSafeLoader))
 
 
 def fields(plural: str, part: str) -> str:
-    """Returns a table with one row for each field of `spec` or `status`. A nested field is named by its path."""
-    schema = _schema(plural)["properties"][part]
-    # The fields of a condition are Kubernetes' usual ones.
-    rows = [_row(path, field, required) for path, field, required in _walk(schema, "") if "conditions[]" not in path]
+    """Returns a table with the fields of `spec` or `status`. A nested field is named by its path."""
+    rows = _rows(plural, part)
+    common = _common_rows(part)
     if part == "status":
-        return _table(("field", "type", "meaning"), [(path, type_, meaning) for path, type_, _, _, meaning in rows])
-    return f"{_text(schema.get('description', ''))}\n\n{_table(_SPEC_HEAD, rows)}"
+        table = _status_table([row for row in rows if row not in common])
+        shared = ", ".join(f"`{row.path}`" for row in rows if row in common)
+        return table + _line((shared, "", "See the [common fields](common.md#status).")) if shared else table
+
+    for parent in common:
+        if nested := [row for row in common if row.path.startswith(f"{parent.path}.")]:
+            rows = _link_common_object(rows, parent, nested)
+    description = _schema(plural)["properties"]["spec"].get("description", "")
+    return f"{_text(description)}\n\n{_spec_table(rows)}"
+
+
+def common_fields(part: str) -> str:
+    """Returns a table with the fields of `spec` or `status` that the kinds share."""
+    rows = _common_rows(part)
+    return _status_table(rows) if part == "status" else _spec_table(rows)
 
 
 def plane_fields(*selectors: str) -> str:
-    """Returns a table with some fields of a ControlPlane's spec, which has too many for one table.
-
-    The selector `korc` names that field alone, and `korc.*` names it with all fields below it.
-    """
-    spec = list(_walk(_schema(PLANES)["properties"]["spec"], ""))
-    rows = []
-    for selector in selectors:
-        selected = [_row(path, field, required) for path, field, required in spec if _is_selected(path, selector)]
-        if not selected:
-            raise ValueError(f"a ControlPlane has no field {selector}")
-        rows += selected
-    return _table(_SPEC_HEAD, rows)
+    """Returns a table with some fields of a ControlPlane's spec, which has too many for one table."""
+    return _spec_table(_select(_rows(PLANES, "spec"), selectors))
 
 
 def rules(plural: str) -> str:
     """Returns a table with the messages of the CRD's CEL rules, and of its admission policy if it has one."""
-    rows = [(f"`{path}`" if path else "the object", _text(rule["message"])) for path, rule in validations(plural)]
+    common = _common_messages()
+    kind = definition(plural)["spec"]["names"]["kind"]
+    rows = []
+    shared = []
+    for path, rule in validations(plural):
+        about = f"`{path}`" if path else "the object"
+        if rule["message"].replace(kind, "KIND") in common:
+            shared.append(about)
+        else:
+            rows.append((about, _text(rule["message"])))
+    if shared:
+        rows.append((", ".join(dict.fromkeys(shared)), "See the [common rules](common.md#validation)."))
     return _table(("about", "refusal"), rows)
+
+
+def common_rules() -> str:
+    """Returns a list with the messages of the rules that the kinds share."""
+    return "".join(f"- {_text(message)}\n" for message in _common_messages())
 
 
 def validations(plural: str) -> list[tuple[str, Schema]]:
@@ -123,6 +160,8 @@ def regenerated(page: str) -> str:
     """Returns the text of a page with current tables."""
     tables: dict[str, Callable[..., str]] = {
         "fields": fields,
+        "common_fields": common_fields,
+        "common_rules": common_rules,
         "plane_fields": plane_fields,
         "rules": rules,
         "settings": settings,
@@ -165,6 +204,7 @@ def _version(plural: str) -> Schema:
     return dict(version)
 
 
+@cache
 def _schema(plural: str) -> Schema:
     return dict(_version(plural)["schema"]["openAPIV3Schema"])
 
@@ -192,6 +232,51 @@ def _walk(schema: Schema, path: str) -> Iterator[tuple[str, Schema, bool]]:
             yield from _walk(items, f"{here}[]")
 
 
+def _rows(plural: str, part: str) -> list[Row]:
+    rows = []
+    for path, field, required in _walk(_schema(plural)["properties"][part], ""):
+        # The fields of a condition are Kubernetes' usual ones, and a list's row describes its plain entries.
+        if "conditions[]" not in path and not path.endswith("[]"):
+            rows.append(_row(path, field, required))
+    return rows
+
+
+def _common_rows(part: str) -> list[Row]:
+    """Reads the common fields from a kind that has them all."""
+    return _select(_rows("keystoneusers", part), _COMMON_FIELDS[part])
+
+
+def _common_messages() -> list[str]:
+    """Reads the common rules from a kind that has them all."""
+    messages = (rule["message"].replace("RabbitMQVhost", "KIND") for _, rule in validations("rabbitmqvhosts"))
+    return [message for message in messages if message.startswith(_COMMON_RULES)]
+
+
+def _link_common_object(rows: list[Row], parent: Row, nested: list[Row]) -> list[Row]:
+    """Replaces a common object's `nested` fields with a link in its own row, if the kind has all of them."""
+    if not all(row in rows for row in nested):
+        return rows
+    kept = []
+    for row in rows:
+        if row.path == parent.path:
+            own_sentences = row.meaning.removeprefix(parent.meaning).strip()
+            kept.append(row._replace(meaning=f"See the [common fields](common.md#spec). {own_sentences}".strip()))
+        elif row not in nested:
+            kept.append(row)
+    return kept
+
+
+def _select(rows: Sequence[Row], selectors: Sequence[str]) -> list[Row]:
+    """The selector `korc` names that field alone, and `korc.*` names it with all fields below it."""
+    selected = []
+    for selector in selectors:
+        found = [row for row in rows if _is_selected(row.path, selector)]
+        if not found:
+            raise ValueError(f"there is no field {selector}")
+        selected += found
+    return selected
+
+
 def _is_selected(path: str, selector: str) -> bool:
     parent = selector.removesuffix(".*")
     if path == parent:
@@ -199,8 +284,32 @@ def _is_selected(path: str, selector: str) -> bool:
     return selector.endswith(".*") and path.startswith((f"{parent}.", f"{parent}[]"))
 
 
-def _row(path: str, field: Schema, required: bool) -> tuple[str, str, str, str, str]:
-    return f"`{path}`", _type(field), "yes" if required else "", _bounds(field), _text(field.get("description", ""))
+def _row(path: str, field: Schema, required: bool) -> Row:
+    row = Row(path, _type(field), required, _text(field.get("description", "")), _sentence(_bounds(field)))
+    entry = field.get("items")
+    if entry is None or entry.get("properties"):
+        return row
+
+    meaning, bounds = row.meaning, row.bounds
+    description = entry.get("description", "")
+    # A description such as "One key." adds nothing to that of the list.
+    if description and not re.fullmatch(r"One \w+\.", description):
+        meaning += f" Each entry: {_text(description[0].lower() + description[1:])}"
+    if of_entry := _bounds(entry):
+        bounds += f" Each entry: {of_entry}."
+    return Row(path, f"list of {_type(entry)}s", required, meaning, bounds.strip())
+
+
+def _spec_table(rows: Sequence[Row]) -> str:
+    lines = []
+    for row in rows:
+        meaning = f"{row.meaning}<br>*{row.bounds}*" if row.bounds else row.meaning
+        lines.append((f"`{row.path}`", row.type, "yes" if row.required else "", meaning))
+    return _table(("field", "type", "required", "meaning"), lines)
+
+
+def _status_table(rows: Sequence[Row]) -> str:
+    return _table(("field", "type", "meaning"), [(f"`{row.path}`", row.type, row.meaning) for row in rows])
 
 
 def _type(field: Schema) -> str:
@@ -218,7 +327,7 @@ def _bounds(field: Schema) -> str:
     if "enum" in field:
         limits.append("one of " + ", ".join(f"`{value}`" for value in field["enum"]))
     if "pattern" in field:
-        limits.append(_code(field["pattern"]))
+        limits.append(f"pattern {_code(field['pattern'])}")
     if "default" in field:
         limits.append(f"default `{_literal(field['default'])}`")
     return "; ".join(limits)
@@ -264,7 +373,11 @@ def _code(text: str) -> str:
 
 def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     lines = [head, ["---"] * len(head), *rows]
-    return "\n".join("| " + " | ".join(line) + " |" for line in lines) + "\n"
+    return "".join(_line(line) for line in lines)
+
+
+def _line(cells: Sequence[str]) -> str:
+    return "| " + " | ".join(cells) + " |\n"
 
 
 if __name__ == "__main__":

@@ -130,7 +130,9 @@ class ConnectionSettings(BaseSettings):
     )
     clusters_namespace: str = Field("c5c3-clusters", description="the namespace of the Secrets that register clusters")
     serve_planes: Annotated[str, AfterValidator(_namespaces)] | None = Field(
-        None, description="the namespaces whose External ControlPlanes are served, separated by commas"
+        None,
+        description="the namespaces, separated by commas, whose ControlPlanes are served if they have an External"
+        " Keystone or no Keystone",
     )
     serve_credential_rotations: bool | None = Field(
         None, description="whether CredentialRotations are served; by default they are, except beside CobaltCore"
@@ -202,7 +204,9 @@ class WorkerSettings(ConnectionSettings):
         False, description="whether to start although CobaltCore runs, because it serves other kinds"
     )
     backup: bool = Field(
-        True, description="whether users' passwords and application credentials are copied to OpenBao before delivery"
+        True,
+        description="whether users' passwords, application credentials and vhosts' logins are copied to OpenBao"
+        " before delivery",
     )
     planes_openbao_url: Annotated[str, AfterValidator(_http_url)] | None = Field(
         None, description="OpenBao's address for the secret stores of served planes; without it they get no stores"
@@ -216,8 +220,12 @@ class WorkerSettings(ConnectionSettings):
     database_connection_limit: int = Field(
         0, ge=0, le=2**31 - 1, description="the most connections of each new SQL login; 0 sets no limit"
     )
-    vhost_connection_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new vhost; 0 sets no limit")
-    vhost_queue_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new vhost; 0 sets no limit")
+    vhost_connection_limit: int = Field(
+        0, ge=0, le=2**31 - 1, description="the most connections of each new vhost; 0 sets no limit"
+    )
+    vhost_queue_limit: int = Field(
+        0, ge=0, le=2**31 - 1, description="the most queues of each new vhost; 0 sets no limit"
+    )
     service_account_token_file: Path = Field(
         Path("/var/run/secrets/kubernetes.io/serviceaccount/token"),
         description="the file with the ServiceAccount token that logs in to OpenBao, read at each login",

@@ -121,7 +121,7 @@ spec:
                       maxLength: 64
                       pattern: ^\S(.*\S)?$
                     domainName:
-                      description: The name of the group's domain. Defaults to the domain of the ControlPlane's admin user.
+                      description: The name of the group's domain. Defaults to the domain of the ControlPlane's admin project.
                       type: string
                       minLength: 1
                       maxLength: 64

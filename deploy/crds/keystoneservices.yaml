@@ -156,7 +156,7 @@ spec:
                       pattern: ^[^,]+$
                     domainName:
                       description: >-
-                        The domain of the user and the project. Defaults to the domain of the ControlPlane's admin user.
+                        The domain of the user and the project. Defaults to the domain of the ControlPlane's admin project.
                         Cannot be set, changed or removed after creation. Use at most 64 characters.
                       type: string
                       minLength: 1
@@ -193,7 +193,7 @@ spec:
                       type: array
                       maxItems: 32
                       items:
-                        description: Name of one role. K-ORC itself takes at most 64 characters.
+                        description: The name of a role. K-ORC itself takes at most 64 characters.
                         type: string
                         minLength: 1
                         maxLength: 255
@@ -202,7 +202,7 @@ spec:
                       description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
                       type: array
                       items:
-                        description: Name of one role.
+                        description: One role.
                         type: string
                     credentialType:
                       description: >-
@@ -374,7 +374,7 @@ spec:
                       description: The ids of up to three other services that have this type or an alias of it.
                       type: array
                       items:
-                        description: The id of one service in Keystone.
+                        description: One id.
                         type: string
                         maxLength: 1024
                     endpoints:

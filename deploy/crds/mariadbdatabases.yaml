@@ -194,10 +194,10 @@ spec:
                   type: string
                   format: date-time
                 secretName:
-                  description: The Secret beside the order that holds the credential.
+                  description: Name of the delivered Secret, beside the order.
                   type: string
                 secretKeys:
-                  description: The keys that were delivered in it.
+                  description: Keys of the delivered Secret.
                   type: array
                   x-kubernetes-list-type: atomic
                   items:

@@ -34,7 +34,7 @@ helm.sh/chart: {{ include "c5c3.labelValue" (printf "%s-%s" .Chart.Name .Chart.V
 
 {{- /* Ends the rendering for a missing file. Definitions and rights are links to other folders of the repository. */}}
 {{- define "c5c3.missing" -}}
-{{- fail (printf "the chart has no %s, probably because its symbolic links were dropped, as Flux's Git sources do. Install the packaged chart that `make dist` or `helm package deploy/chart` builds in a checkout (docs/how-to/gitops.md)." .) }}
+{{- fail (printf "the chart has no %s, probably because its symbolic links were dropped, as Flux's Git sources do. Install the packaged chart that `make dist` or `helm package deploy/chart` builds in a checkout (docs/how-to/install-from-git.md)." .) }}
 {{- end }}
 
 {{- /* A required file of the chart. Git without support for links writes a link's target into the file. */}}

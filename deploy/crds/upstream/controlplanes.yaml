@@ -439,7 +439,7 @@ spec:
                               maxLength: 64
                               pattern: ^\S(.*\S)?$
                             domainName:
-                              description: The name of the group's domain. Without it, the domain of the plane's admin.
+                              description: The name of the group's domain. Without it, the domain of the plane's admin project.
                               type: string
                               minLength: 1
                               maxLength: 64

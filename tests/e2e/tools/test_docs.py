@@ -33,7 +33,7 @@ pytestmark = [pytest.mark.alone, pytest.mark.timeout(900), needs_broker]
 KINDS = ROOT / "docs" / "kinds"
 HOW_TO = ROOT / "docs" / "how-to"
 TUTORIAL = ROOT / "docs" / "tutorials" / "tenant.md"
-ORDER_KINDS = sorted(set(KINDS.glob("*.md")) - {KINDS / "controlplane.md"})
+ORDER_KINDS = sorted(set(KINDS.glob("*.md")) - {KINDS / "controlplane.md", KINDS / "common.md"})
 FOR_TENANTS = {
     ROOT / "README.md",
     ROOT / "docs" / "concepts.md",

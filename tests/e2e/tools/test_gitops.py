@@ -1,4 +1,4 @@
-"""Argo CD's health check of docs/how-to/gitops.md, against the statuses that the product writes."""
+"""Argo CD's health check of docs/how-to/install-from-git.md, against the statuses that the product writes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs the health check of docs/how-to/gitops.md with Argo CD's Lua interpreter and its libraries."""
+"""Runs the health check of docs/how-to/install-from-git.md with Argo CD's Lua interpreter and its libraries."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests import ROOT
 from tests.support.deploy.helm import Object
 from tests.support.pages import blocks
 
-PAGE = ROOT / "docs" / "how-to" / "gitops.md"
+PAGE = ROOT / "docs" / "how-to" / "install-from-git.md"
 
 
 def examples() -> list[Object]:

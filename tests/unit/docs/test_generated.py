@@ -20,6 +20,11 @@ def plain(markdown: str) -> str:
     return " ".join(re.sub(r"\\([\\`*_\[\]<>|$])", r"\1", markdown).split())
 
 
+def with_common(table: str, common: str) -> str:
+    """Returns a kind's table, followed by the common one if it links to that."""
+    return table + common if "(common.md#" in table else table
+
+
 def descriptions(schema: Any) -> list[str]:
     """Every description of a field below, wherever it is."""
     if isinstance(schema, list):
@@ -35,13 +40,13 @@ def test_every_field_of_a_definition_is_described(plural: str) -> None:
     (version,) = generate.definition(plural)["spec"]["versions"]
     parts = version["schema"]["openAPIV3Schema"]["properties"]
     for part in ("spec", "status"):
-        said = plain(generate.fields(plural, part))
+        said = plain(with_common(generate.fields(plural, part), generate.common_fields(part))).lower()
         fields = parts[part]["properties"]
         fields.get("conditions", {}).pop("items", None)  # they are Kubernetes' usual ones
         flat = [" ".join(each.split()) for each in descriptions(list(fields.values()))]
         # The description of a list item is covered by those of the list and of the item's fields.
-        missing = [each for each in flat if each not in said and not each.startswith("One ")]
-        assert missing == []
+        sentences = [sentence for each in flat if not each.startswith("One ") for sentence in each.split(". ")]
+        assert [sentence for sentence in sentences if sentence.lower() not in said] == []
 
 
 @pytest.mark.parametrize("plural", PLURALS)
@@ -49,9 +54,27 @@ def test_every_rule_of_a_definition_is_shown(plural: str) -> None:
     """Rules are counted in the file's text, to detect any that the schema walk does not reach."""
     written = len(re.findall(r"^\s*- (?:rule|expression): ", "".join(
         file.read_text() for file in (ROOT / "deploy" / "crds").glob(f"{plural}*.yaml")), re.M))  # fmt: skip
-    shown = list(rows(generate.rules(plural)))[2:]
-    assert len(shown) == written
-    assert all(what and said for what, said in shown)
+    messages = [rule["message"] for _, rule in generate.validations(plural)]
+    assert len(messages) == written
+    kind = generate.definition(plural)["spec"]["names"]["kind"]
+    shown = plain(with_common(generate.rules(plural), generate.common_rules().replace("KIND", kind)))
+    assert [message for message in messages if message not in shown] == []
+    assert all(what and said for what, said in rows(generate.rules(plural)))
+
+
+def test_a_kind_keeps_only_the_fields_that_differ_from_the_common_ones() -> None:
+    def secret_of(plural: str) -> list[str]:
+        return [row[0].strip("`") for row in rows(generate.fields(plural, "spec")) if row[0].startswith("`secret")]
+
+    assert secret_of("keystoneservices") == ["secret"]
+    assert secret_of("keystoneusers") == ["secret", "secret.projectRef", "secret.projectRef.name"]
+    assert secret_of("mariadbdatabases") == ["secret", "secret.formats", "secret.caFile"]
+
+
+def test_the_row_of_a_list_has_the_bounds_of_its_entries() -> None:
+    (row,) = [row for row in rows(generate.common_fields("spec")) if "formats" in row[0]]
+    assert row[1] == "list of strings"
+    assert row[3].endswith("<br>*Each entry: one of `Env`, `CloudConf`.*")
 
 
 @pytest.mark.parametrize("plural", PLURALS)
@@ -61,16 +84,16 @@ def test_every_kind_has_a_page_with_its_generated_fields_and_rules(plural: str) 
     assert f"generated: rules {plural}" in text
 
 
-def test_the_page_of_the_control_plane_has_every_field_once() -> None:
-    """The page names the fields that repeat others in a sentence, and gives their parents no row."""
-    page = (ROOT / "docs" / "kinds" / "controlplane.md").read_text()
+def test_the_pages_of_the_control_plane_and_cobaltcore_have_every_field_once() -> None:
+    """A sentence names the fields that repeat others, and their parents have no row."""
+    page = (ROOT / "docs" / "kinds" / "controlplane.md").read_text() + (ROOT / "docs" / "cobaltcore.md").read_text()
     every = [row[0] for row in list(rows(generate.fields(generate.PLANES, "spec")))[2:]]
     parents = {"`services`", "`services.keystone`", "`services.keystone.dedicatedBackingServices`", "`korc`"}
     repeated = re.compile(
         r"`services\.(glance|placement|barbican|neutron|cinder|nova|keystone\.dedicated\w+\.database\.)"
     )
     expected = [field for field in every if field not in parents and not repeated.match(field)]
-    assert sorted(row[0] for row in rows(page) if row[0] in every and len(row) == 5) == sorted(expected)
+    assert sorted(row[0] for row in rows(page) if row[0] in every and len(row) == 4) == sorted(expected)
 
 
 def test_every_setting_is_in_one_table() -> None:

@@ -7,6 +7,7 @@ from functools import cache
 from typing import NamedTuple
 
 from tests import ROOT
+from tests.support.pages import rows
 from tests.support.stories import left_out
 
 
@@ -36,10 +37,9 @@ def expected_failures() -> list[Expected]:
 
 
 def cases() -> list[str]:
-    """The first cell of each row of the table."""
+    """The first cell of each row of the section's tables."""
     section = (ROOT / "docs" / "limits.md").read_text().partition("## Cases that end badly\n")[2].partition("\n## ")[0]
-    _, _, *rows = (line for line in section.splitlines() if line.startswith("|"))
-    return [row.split("|")[1].strip() for row in rows]
+    return [row[0] for row in rows(section) if row[0] not in ("case", "---")]
 
 
 def test_every_expected_failure_is_strict() -> None:

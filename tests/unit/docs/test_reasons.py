@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import ast
 import importlib
+import re
 from collections.abc import Iterator
 from functools import cache
 from itertools import product
 from types import ModuleType
 
+from deploy.openbao.__main__ import parser as openbao_parser
 from tests import ROOT
 from tests.support.pages import rows
 from worker.cli.explain.remedies import PLACEHOLDERS, Remedy, chapters, remedy
@@ -193,10 +195,22 @@ def test_explain_and_the_pages_one_row_of_a_reason_have_the_entry_of_each_kind_a
     texts = {reason.strip("`"): text for reason, text in table}
     assert list(texts) == sorted(texts, key=str.lower)
     assert len(texts) == len(table)
+    for reason, text in texts.items():
+        if link := re.search(r'The same as <a href="#(\w+)">(\w+)</a>', text):
+            texts[reason] = texts[link[2]]
+            assert f'<a id="{link[1]}">' in texts[reason]
     for key, entry in documented().items():
         assert remedy(*key) == entry, key
         assert entry.meaning in texts[key[2]], key
         assert entry.help.format_map(PLACEHOLDERS) in texts[key[2]], key
+
+
+def test_the_remedies_openbao_commands_have_all_required_options() -> None:
+    helps = " ".join(entry.help.format_map(PLACEHOLDERS) for entry in documented().values())
+    commands = set(re.findall(r"`c5c3-orders openbao ([^`]+)`", helps))
+    assert commands
+    for command in commands:
+        openbao_parser().parse_args(command.split())
 
 
 def test_every_reason_constant_of_a_kind_is_used() -> None:

@@ -129,3 +129,9 @@ def test_pasting_replaces_only_the_text_blocks_that_follow_commands(tmp_path: Pa
     expected = PAGE.replace("outdated\n", outputs[0]).replace("   ```text\n", "   ```text\n   hello\n   again\n")
     assert page.read_text() == expected
     assert shown.differences(steps(page), outputs) == []
+
+
+def test_dots_at_the_end_of_a_line_stand_for_the_rest_of_only_that_line() -> None:
+    assert shown.matches("one ...\nlast\n", "one two three\nlast\n")
+    assert not shown.matches("one ...\nlast\n", "one two\nthree\nlast\n")
+    assert not shown.matches("one ...\nlast\n", "one\ntwo\nlast\n")

@@ -211,7 +211,8 @@
           help: >-
             If you have no OpenBao, turn the backup off: `c5c3-orders run --no-backup`, the chart's
             `backup.enabled=false`, or `C5C3_BACKUP=false`. Only the account of a KeystoneService cannot do without.
-            With OpenBao, create a missing store by `c5c3-orders openbao setup-eso-tenant NAMESPACE`, with the namespace
+            With OpenBao, create a missing store by
+            `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`, with the namespace
             that the message names. If the store is not Ready, check that OpenBao is unsealed. If it stays in deletion,
             the message has the command that releases it.
         WaitingForServiceAccounts:
@@ -440,7 +441,9 @@
           who: platform
           help: >-
             Run `c5c3-orders doctor`, which checks the SecretStore and OpenBao, and read the events of the PushSecret
-            that the message names. If they show a 403, run `c5c3-orders openbao setup-policies`.
+            that the message names. If they show a 403, run
+            `c5c3-orders openbao setup-policies --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE`.
+          see: how-to/openbao.md#2-set-up-openbao
         DeliveryRefused: &delivery-refused
           meaning: >-
             The order's Secret cannot be written. An existing one is immutable, was not made by this order, or belongs
@@ -498,7 +501,7 @@
           help: >-
             This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
             each child. If K-ORC has reported nothing, check that its Deployment runs.
-        CatalogFailed:
+        CatalogFailed: &catalog-failed
           meaning: >-
             K-ORC has given up, or the service or an endpoint was deleted, disabled or moved to another region in
             Keystone.
@@ -506,7 +509,8 @@
           help: >-
             If the message has an `openstack` command, run it as Keystone's administrator. If K-ORC has given up, remove
             the cause that it quotes. Then run `c5c3-orders resync {order}`. If the reason stays, the tenant removes the
-            endpoint or all of `spec.catalog`, waits until the order is Ready, and puts it back.
+            endpoint, or a KeystoneService's whole `spec.catalog`, waits until the order is Ready, and puts it back. A
+            KeystoneCatalogEntry can also be deleted and created again.
         CatalogError: *error
     - conditions: [AccountReady]
       reasons:
@@ -555,9 +559,11 @@
           meaning: OpenBao has not been set up for the plane's MariaDB yet.
           who: platform
           help: >-
-            Run `c5c3-orders openbao setup-database-tenant {plane_namespace} NAME` with the plane's name. If the plane
+            Run `c5c3-orders openbao setup-database-tenant {plane_namespace} NAME --kubeconfig FILE
+            --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE` with the plane's name. If the plane
             has no condition `DBCredentialsReady` at all, serve its namespace: `run --serve`, the chart's
             `planes.serve`, or `C5C3_SERVE_PLANES`.
+          see: how-to/databases-and-vhosts.md#2-connect-openbao-to-the-mariadb
           in_message: true
         TargetClusterUnavailable:
           meaning: >-
@@ -659,15 +665,7 @@
             endpoint, declare another URL.
           in_message: true
         WaitingForCatalog: *waiting-for-catalog
-        CatalogFailed:
-          meaning: >-
-            K-ORC has given up, or the service or an endpoint was deleted, disabled or moved to another region in
-            Keystone.
-          who: platform
-          help: >-
-            If the message has an `openstack` command, run it as Keystone's administrator. If K-ORC has given up, remove
-            the cause that it quotes. Then run `c5c3-orders resync {order}`. If the reason stays, the tenant removes the
-            endpoint and puts it back, or deletes the order and creates it again.
+        CatalogFailed: *catalog-failed
         CatalogError: *error
 
 - kinds: [RabbitMQVhost]
@@ -689,7 +687,7 @@
           help: >-
             Change the setting of the RabbitmqCluster that the message names, so that the broker accepts a password and
             has its default user in a Secret.
-          see: kinds/rabbitmqvhost.md#the-rabbitmqcluster
+          see: how-to/databases-and-vhosts.md#the-rabbitmqcluster
           in_message: true
         WaitingForMessagingCredentials:
           meaning: The RabbitmqCluster, the Secret of its default user, or the Secret of its certificate is missing.
@@ -899,7 +897,9 @@
             If this lasts, check that K-ORC's Deployment runs, and compare `spec.korc.adminCredential.domainName` with
             the output of `openstack domain list`.
         AuthenticationFailed:
-          meaning: Keystone refuses the admin's login. It is not tried again, because that could lock the admin out.
+          meaning: >-
+            Keystone refuses the admin's login. An application credential is tried again. A password is not, because
+            that could lock the admin out.
           who: platform
           help: >-
             Correct the Secret that `spec.korc.adminCredential.passwordSecretRef` names. If the Secret is right and
@@ -931,7 +931,7 @@
           who: platform
           help: >-
             Compare `spec.services.keystone.external.endpointType` and `spec.region` of the ControlPlane with the output
-            of `openstack endpoint list --service identity`.
+            of `openstack endpoint list --service identity`. Correct the interface, or add the endpoint to the catalog.
         DomainMismatch:
           meaning: >-
             `spec.korc.adminCredential.domainName` was changed, and the orders' resources are in the former domain.
@@ -948,7 +948,7 @@
             with the command in the message.
           in_message: true
         DuplicateControlPlane:
-          meaning: The namespace has an older plane, and only one plane in a namespace is served.
+          meaning: The namespace has an older plane with a Keystone, and only one such plane in a namespace is served.
           who: platform
           help: Create this plane in a namespace of its own, and delete it here.
           in_message: true
@@ -976,7 +976,7 @@
           who: platform
           help: >-
             Set the chart's `planes.openBaoURL` or `C5C3_PLANES_OPENBAO_URL`, or run
-            `c5c3-orders openbao setup-eso-tenant {namespace}`.
+            `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`.
         WaitingForClientCertificate:
           meaning: cert-manager has not issued the certificate for OpenBao.
           who: platform
@@ -985,8 +985,10 @@
           meaning: OpenBao does not answer, or has not been set up to reach the MariaDB.
           who: platform
           help: >-
-            Run `c5c3-orders openbao setup-database-tenant` with the arguments that the message has, and then
+            Run `c5c3-orders openbao setup-database-tenant {namespace} NAME --kubeconfig FILE
+            --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE` with the plane's name, and then
             `c5c3-orders resync {order}`.
+          see: how-to/databases-and-vhosts.md#2-connect-openbao-to-the-mariadb
         DatabaseCheckError:
           meaning: The plane's name is too long for a label.
           who: platform
