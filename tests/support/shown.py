@@ -2,7 +2,7 @@
 
 A `text` block that is the next block after an `sh` block is that block's output. Ids, times, ages and ports are
 masked on both sides. Any run of blanks and line breaks matches any other, so a page may wrap a long line. A line
-`...` stands for any number of lines, and `...` at the end of a line for the rest of that line.
+`...` stands for any number of lines, and `...` within a line for a part of that line.
 
 To get output for pasting, point your shell at a stack and run
 
@@ -62,10 +62,9 @@ def matches(shown: str, printed: str) -> bool:
     for line in masked(shown).splitlines():
         if line.strip() == _ANY_LINES:
             pattern += r"(?<=\n)(?:.*\n)*?"
-        elif line.endswith(f" {_ANY_LINES}"):
-            pattern += "".join(rf"{re.escape(word)}\s" for word in line.split()[:-1]) + r"(?<= ).*\n"
         else:
-            pattern += "".join(rf"{re.escape(word)}\s" for word in line.split())
+            words = "".join(rf"{re.escape(word)}\s" for word in line.split())
+            pattern += words.replace(re.escape(_ANY_LINES), r"(?<!\n).+")
     lines = [" ".join(line.split()) for line in masked(printed).splitlines() if line.strip()]
     # The first line break lets a `...` at the beginning look back at one.
     return re.fullmatch(rf"\n{pattern}", "".join(f"{line}\n" for line in ["", *lines])) is not None

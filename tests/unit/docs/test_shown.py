@@ -131,7 +131,8 @@ def test_pasting_replaces_only_the_text_blocks_that_follow_commands(tmp_path: Pa
     assert shown.differences(steps(page), outputs) == []
 
 
-def test_dots_at_the_end_of_a_line_stand_for_the_rest_of_only_that_line() -> None:
+def test_dots_within_a_line_stand_for_a_part_of_only_that_line() -> None:
     assert shown.matches("one ...\nlast\n", "one two three\nlast\n")
     assert not shown.matches("one ...\nlast\n", "one two\nthree\nlast\n")
     assert not shown.matches("one ...\nlast\n", "one\ntwo\nlast\n")
+    assert shown.matches("ok ... team-... is gone\n", "ok 1 of 2 team-x7 is gone\n")
