@@ -15,6 +15,7 @@ $C5C3_STACK_HOME or ~/.cache/c5c3-orders. To use existing services instead of st
   C5C3_STACK_WITHOUT=korc,cert-manager,…                parts that your own cluster has already
 
 C5C3_STACK_TEMPORAL_SINCE=1.32 gives a new instance at least that version of Temporal's server.
+C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS name another K-ORC's program, and a file or folder with its CRDs.
 """
 
 from __future__ import annotations

@@ -25,6 +25,7 @@ from deploy.local.part import NotRun, Part, PartError, Stack, _saying, full_disk
 from deploy.local.part import home as home
 from deploy.local.parts import registry
 from deploy.local.provide import programs
+from deploy.local.provide.given_korc import given_korc
 
 DEFAULT = "demo"
 # How long a process of an earlier run may fail to answer before it is replaced.
@@ -142,7 +143,8 @@ async def provide_programs(progress: Progress = _silent) -> None:
             raise _no_room(name, error) from error
         progress(name, "ready", "")
 
-    missing = (name for name in programs.OF_THE_STACK if not programs.path(home(), name).exists())
+    needed = (name for name in programs.OF_THE_STACK if name != "korc" or not given_korc())
+    missing = (name for name in needed if not programs.path(home(), name).exists())
     tasks = [asyncio.create_task(provide(name)) for name in missing]
     try:
         await asyncio.gather(*tasks)

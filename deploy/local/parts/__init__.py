@@ -11,6 +11,7 @@ import os
 import pkgutil
 
 from deploy.local.part import Part, PartError
+from deploy.local.provide.given_korc import given_korc
 
 
 @functools.cache
@@ -23,6 +24,8 @@ def registry() -> tuple[Part, ...]:
     without = {name for name in os.environ.get("C5C3_STACK_WITHOUT", "").replace(",", " ").split() if name}
     if unknown := without - set(found):
         raise PartError(f"C5C3_STACK_WITHOUT names unknown parts ({', '.join(sorted(unknown))})")
+    if (korc := given_korc()) and korc.has_role_assignment:
+        without.add("standin-roleassignment")
     ordered: dict[str, Part] = {}
     while len(ordered) < len(found):
         free = [p for n, p in sorted(found.items()) if n not in ordered and ordered.keys() >= set(p.needs)]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from deploy.local import kube
 from deploy.local.files import write_secret
 from deploy.local.part import Part, Stack, say
 from deploy.local.provide import programs
+from deploy.local.provide.given_korc import GROUP, GivenKorc, given_korc
 
 # Go modules that the operators are built from, and the folder of CRDs in each.
 SOURCES = (
@@ -50,6 +52,14 @@ def _served(spec: dict[str, Any]) -> bool:
     return spec["group"] not in ONLY or spec["names"]["kind"] in ONLY[spec["group"]].split()
 
 
+def with_crds_of(korc: GivenKorc, crds: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Replaces the pinned K-ORC's CRDs by all of the given one's, because its program exits if a kind is missing."""
+    kept = [crd for crd in crds if crd["spec"]["group"] != GROUP]
+    if not korc.has_role_assignment:
+        kept += [crd for crd in crds if crd["spec"]["names"]["kind"] == "RoleAssignment"]  # the stand-in's
+    return [*kept, *deepcopy(korc.crds)]
+
+
 def _undescribed(node: dict[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in node.items() if key != "description" or not isinstance(value, str)}
 
@@ -69,10 +79,13 @@ class Crds(Part):
         files = [f for folder in (*folders, *OURS) for f in sorted(folder.glob("*.yaml"))]
         found = await asyncio.to_thread(load, *files)
         crds = [one for one in found if one.get("kind") == "CustomResourceDefinition" and _served(one["spec"])]
+        if korc := given_korc():
+            crds = with_crds_of(korc, crds)
+        digest = self._digest()
         for crd in crds:
             if crd["spec"]["names"]["kind"] in UNDESCRIBED:
                 crd["spec"] = json.loads(json.dumps(crd["spec"]), object_hook=_undescribed)
-            crd["metadata"].setdefault("labels", {})[LABEL] = self._digest()
+            crd["metadata"].setdefault("labels", {})[LABEL] = digest
         write_secret(file, json.dumps(crds).encode())
 
     async def bootstrap(self, stack: Stack) -> None:
@@ -90,6 +103,8 @@ class Crds(Part):
         digest = hashlib.sha256(repr((SOURCES, LABEL, ONLY, UNDESCRIBED)).encode())
         for file in (pinned, *(f for folder in OURS for f in sorted(folder.glob("*.yaml")))):
             digest.update(file.read_bytes())
+        if korc := given_korc():
+            digest.update(repr(korc.crds).encode())
         return digest.hexdigest()[:12]
 
     def _file(self, stack: Stack) -> Path:

@@ -1,7 +1,7 @@
 """The three operators that act on the children of orders: K-ORC, cert-manager and External Secrets.
 
 Each is the real program under a user of its own. K-ORC has exactly the rights its module ships; the other two publish
-theirs only as Helm templates and are cluster-admin here.
+theirs only as Helm templates and are cluster-admin here. A K-ORC from C5C3_STACK_KORC has all rights too.
 """
 
 from __future__ import annotations
@@ -12,6 +12,9 @@ from deploy.local.part import Part, Process, Stack
 from deploy.local.parts import standins
 from deploy.local.parts.crds import load
 from deploy.local.provide import programs
+from deploy.local.provide.given_korc import given_korc
+
+_ALL_RIGHTS = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]
 
 
 class Operator(Part):
@@ -44,12 +47,22 @@ class Korc(Operator):
     needs = (*Operator.needs, "standin-service")
     port_names = ("korc",)
 
+    async def prepare(self, stack: Stack) -> None:
+        if not given_korc():
+            await super().prepare(stack)
+
     def process(self, stack: Stack) -> Process:
         """A login for a Managed Keystone names its Service. Keystone's CA comes only from a Secret's `cacert`."""
         plain = super().process(stack)
-        return Process(plain.argv, {**plain.env, "HTTP_PROXY": standins.proxy(stack)})
+        program, *flags = plain.argv
+        if given := given_korc():
+            program = str(given.program)
+        return Process((program, *flags), {**plain.env, "HTTP_PROXY": standins.proxy(stack)})
 
     async def configure(self, stack: Stack) -> None:
+        if given_korc():
+            await kube.grant(stack, "management", self.name, role="korc", rules=_ALL_RIGHTS)
+            return
         source = await programs.module_folder(stack.home, "operators", programs.KORC)
         (role,) = load(source / "config" / "rbac" / "role.yaml")
         await kube.grant(stack, "management", self.name, role="korc", rules=role["rules"])
