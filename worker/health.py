@@ -26,6 +26,8 @@ from worker.runtime.serving import Metrics
 RECENT = timedelta(seconds=130)
 """How old the last poll may be. A poll lasts up to a minute, and two of them may go unrecorded."""
 _KEPT_SECONDS = 5.0
+_ANSWER_SECONDS = 4.5
+"""The kubelet's probe waits 5 s."""
 _QUEUES = {
     "workflow": TaskQueueType.TASK_QUEUE_TYPE_WORKFLOW,
     "activity": TaskQueueType.TASK_QUEUE_TYPE_ACTIVITY,
@@ -57,8 +59,12 @@ class Polling:
         return self._answer
 
     async def _ask(self) -> str:
-        # Concurrent, because each answer may take 4.5 s and a probe waits only 5 s.
-        answers = await asyncio.gather(*(self._ask_about(queue_type, queue) for queue_type, queue in _QUEUES.items()))
+        questions = (self._ask_about(queue_type, queue) for queue_type, queue in _QUEUES.items())
+        try:
+            # A call's own timeout does not cover connecting, which hangs while packets are dropped.
+            answers = await asyncio.wait_for(asyncio.gather(*questions), _ANSWER_SECONDS)
+        except TimeoutError:
+            return f"Temporal does not list its pollers: no answer within {_ANSWER_SECONDS} s"
         return next((why for why in answers if why), "")
 
     async def _ask_about(self, queue_type: str, queue: TaskQueueType.ValueType) -> str:

@@ -19,6 +19,7 @@ from temporalio.worker import Worker
 
 from tests.support.telemetry import Told
 from tests.support.temporal import temporal_program
+from tests.support.waiting import until
 from tests.support.worker.toy import Toy
 from tests.temporal.worker.test_temporal import settings_for
 from worker import assembly, health
@@ -126,6 +127,14 @@ async def test_readiness_counts_pollers_on_every_task_queue_partition() -> None:
             assert await becomes(health.Polling(worker, name), ready=True) == ""
         for task in replicas.values():
             task.cancel()
+
+
+async def test_call_that_ignores_its_timeout_does_not_block_the_probe(temporal_env, monkeypatch) -> None:
+    monkeypatch.setattr(health, "_ANSWER_SECONDS", 0.01)
+    async with polling(temporal_env) as (client, worker):
+        await until(lambda: worker.is_running)
+        monkeypatch.setattr(client.workflow_service, "describe_task_queue", lambda *_, **__: asyncio.Future())
+        assert "no answer within" in await health.Polling(worker, client.identity).why_not_ready()
 
 
 async def test_readiness_result_is_cached_briefly(temporal_env: WorkflowEnvironment) -> None:
