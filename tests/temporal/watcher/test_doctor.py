@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
 from tests.support.waiting import until
 from tests.support.watcher.objects import ref
 from watcher.queue.signals import TemporalSignaller
 from worker.cli.doctor.temporal import runs_of
-from worker.cli.orders import Listed
+from worker.cli.orders import Listed, Order
 from workflows.lockout import contract
 
 
@@ -24,3 +28,28 @@ async def test_the_run_of_a_lockout_is_not_reported_as_a_run_without_an_order(te
     assert [check.text for check in checks] == [f"the run {orphan.workflow_id} is open, and its order is not there"]
     await lockout.terminate()
     await client.get_workflow_handle(orphan.workflow_id).terminate()
+
+
+async def test_run_that_began_after_the_listing_of_the_orders_is_not_reported(temporal_env):
+    client, queue, new = temporal_env.client, "doctor-later", ref("doctor", "new")
+    began = datetime.now(UTC)
+    await TemporalSignaller(client, queue).send_signal(new, ("openstack", "cp"))
+    await until(lambda: client.count_workflows(f'TaskQueue = "{queue}"'), lambda listed: listed.count == 1)
+
+    (now,) = await runs_of(client, queue, Listed(), listed_at=began)
+    (next_time,) = await runs_of(client, queue, Listed(), listed_at=began + timedelta(hours=1))
+
+    assert (now.state.value, next_time.state.value) == ("ok", "warn")
+    await client.get_workflow_handle(new.workflow_id).terminate()
+
+
+@pytest.mark.parametrize(("minutes", "states"), [(0, ["warn"]), (10, ["fail", "fail"])])
+async def test_missing_runs_are_one_warning_only_while_the_watcher_is_new(temporal_env, minutes, states):
+    now = datetime.now(UTC)
+    place = {"kind": "KeystoneProject", "cluster": "management", "namespace": "doctor", "control_plane": "a/b"}
+    state = {"ready": True, "reason": "", "message": "", "created": now - timedelta(days=1)}
+    listed = Listed(orders=[Order(name=name, **place, **state) for name in ("one", "two")])
+
+    checks = await runs_of(temporal_env.client, "doctor-empty", listed, watcher_since=now - timedelta(minutes=minutes))
+
+    assert [check.state.value for check in checks] == states

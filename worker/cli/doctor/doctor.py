@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from contextlib import suppress
+from datetime import UTC, datetime
 from itertools import chain
 
 from rich.console import Console
@@ -33,13 +34,14 @@ from worker.cli.doctor import (
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, CheckState, Diagnosis, fail, guarded, ok, skip, warn
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
-from worker.runtime import installation
 from worker.runtime.installation import Installation
 from worker.runtime.temporal import TemporalUnusable
-from workflows.api.kinds import CONTROL_PLANE
+from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.declaration.kind import Registry
+from workflows.reconcile.naming import WATCHER_LEASE
 
 _RESULTS = ("fail", "warn", "skip", "ok")
+_DEFAULT_TEMPORAL = ("localhost:7233", "127.0.0.1:7233")
 
 
 async def run(reach: Reach, *, service_account: str, namespace: str | None, stuck_after: float, output: str) -> int:
@@ -60,13 +62,17 @@ async def _diagnose(reach: Reach, account: str, stuck_after: float) -> list[Chec
 
     account  the product's ServiceAccount, empty for the default
     """
-    standalone = await _standalone(reach)
+    installed, since = await _installation(reach)
+    standalone = installed if installed and installed.is_run else None
+    began = datetime.now(UTC)
     (client, checks), (listed, of_clusters) = await asyncio.gather(
-        _temporal(reach, standalone), _clusters(reach, account, stuck_after, standalone)
+        _temporal(reach, installed), _clusters(reach, account, stuck_after, standalone)
     )
     if client is not None and listed is not None and listed.answered:
         try:
-            checks += await temporal.runs_of(client, reach.settings.task_queue, listed)
+            checks += await temporal.runs_of(
+                client, reach.settings.task_queue, listed, listed_at=began, watcher_since=since
+            )
         except RPCError as error:
             checks.append(fail("temporal", f"Temporal does not list the runs: {error.message}"))
     checks += of_clusters
@@ -75,20 +81,25 @@ async def _diagnose(reach: Reach, account: str, stuck_after: float) -> list[Chec
     return checks
 
 
-async def _standalone(reach: Reach) -> Installation | None:
-    """Returns the installation if it is `c5c3-orders run`, which has its own Temporal. Otherwise None."""
+async def _installation(reach: Reach) -> tuple[Installation | None, datetime | None]:
+    """Returns the installation that the watcher's Lease names, and when it took that Lease. Both may be unknown."""
     with suppress(Exception):  # the checks of the cluster report it
-        installed = await installation.read((await reach.clusters()).management, reach.settings.operator_namespace)
-        if installed and installed.is_run:
-            return installed
-    return None
+        cluster = (await reach.clusters()).management
+        if lease := await cluster.get(LEASE, reach.settings.operator_namespace, WATCHER_LEASE):
+            acquired = lease["spec"].get("acquireTime")
+            return Installation.of(lease), datetime.fromisoformat(acquired) if acquired else None
+    return None, None
 
 
-async def _temporal(reach: Reach, standalone: Installation | None) -> tuple[Client | None, list[Check]]:
+async def _temporal(reach: Reach, installed: Installation | None) -> tuple[Client | None, list[Check]]:
     """Connects to Temporal and checks it. Returns the client, or None after a failure, and the results.
 
     The comparison of runs with orders is left to the caller.
     """
+    standalone = installed if installed and installed.is_run else None
+    uses_default = installed is not None and installed.temporal_address in _DEFAULT_TEMPORAL
+    if not (standalone or reach.names_temporal or uses_default):
+        return None, [temporal.not_named(reach.settings.operator_namespace)]
     try:
         if standalone is None:
             client = await reach.temporal()

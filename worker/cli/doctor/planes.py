@@ -7,9 +7,12 @@ token shows a restriction; and the broker's, because only its administrator can 
 from __future__ import annotations
 
 import asyncio
+import os
 from base64 import b64decode
 from collections.abc import Sequence
 from contextlib import closing, suppress
+
+from keystoneauth1 import exceptions
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
@@ -32,6 +35,9 @@ from workflows.keystone import korc
 from workflows.logins.clouds import CACERT
 from workflows.reconcile import settings
 from workflows.reconcile.observed import child_of
+
+_LOGIN_SECONDS = 5
+"""Short, because a NetworkPolicy drops packets without an answer."""
 
 
 async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
@@ -146,12 +152,16 @@ async def _application_credential(clusters: Clusters, plane: ControlPlane) -> li
         async with stored.korcs_cloud(clusters.management, probed.as_probed(plane, record)) as cloud:
             if cloud.has_password:  # the user's own Secret has been edited since the probe
                 return []
-            session, token = await asyncio.to_thread(login.connect, cloud)
+            session, token = await asyncio.to_thread(login.connect, cloud, _LOGIN_SECONDS)
             user_id = str(token.user_id)
             with closing(session.session):
                 can_lapse = await asyncio.to_thread(login.can_become_inactive, session, cloud, user_id)
     except NotDone as error:
-        return [skip(AREA, f"{plane.key}: its application credential was not checked for a restriction: {error}")]
+        text = f"{plane.key}: its application credential was not checked for a restriction: {error}"
+        in_pod = "KUBERNETES_SERVICE_HOST" in os.environ
+        if in_pod and isinstance(error.__context__, exceptions.ConnectTimeout | exceptions.ConnectFailure):
+            text += ". The chart's NetworkPolicy may close that port to this pod. Run the doctor on your machine too"
+        return [skip(AREA, text)]
     checks = []
     if login.is_restricted(token):
         checks.append(warn(AREA, f"{plane.key}: {login.RESTRICTED}", login.UNRESTRICT))

@@ -37,6 +37,10 @@ _OPEN = f'ExecutionStatus = "Running" AND WorkflowType != "{contract.WORKFLOW}" 
 _NAMED_RUNS = 5
 _LATELY = timedelta(minutes=2)
 """The orders were listed less than this time before their runs."""
+_CLOCK_SKEW = timedelta(seconds=5)
+_WATCHER_START = timedelta(minutes=1)
+_START_OF_A_RUN = timedelta(seconds=0.2)
+"""Twice the time that a new watcher takes for each order by default."""
 _ANSWER = timedelta(seconds=5)
 _START = "start `c5c3-orders worker` with C5C3_TEMPORAL_ADDRESS, namespace and task queue as here"
 
@@ -54,6 +58,12 @@ async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
     results.append(await _workers(client, settings.task_queue))
     results += await stuck(client, settings.task_queue)
     return results + await stranded(client, settings.task_queue)
+
+
+def not_named(namespace: str) -> Check:
+    """Returns the result "skipped" for an external Temporal whose address the user has not given."""
+    command = f"kubectl -n {namespace} exec deployment/c5c3-orders-worker -- c5c3-orders doctor"
+    return skip(AREA, f"Temporal is not checked without --temporal-address. To check it from a worker's pod: {command}")
 
 
 def unprotected(client: Client) -> list[Check]:
@@ -151,14 +161,40 @@ def _named(poller: PollerInfo) -> str:
     return poller.identity + (f" (version {version})" if version else "")
 
 
-async def runs_of(client: Client, task_queue: str, listed: Listed) -> list[Check]:
-    """Checks that every order has an open run, and every open run an order."""
+async def runs_of(
+    client: Client,
+    task_queue: str,
+    listed: Listed,
+    *,
+    listed_at: datetime | None = None,
+    watcher_since: datetime | None = None,
+) -> list[Check]:
+    """Checks that every order has an open run, and every open run an order.
+
+    listed_at      when the listing of the orders began
+    watcher_since  when the active watcher took its Lease
+    """
     # Temporal's list lags, so each mismatch is confirmed by its workflow id.
-    running = {run.id async for run in client.list_workflows(_OPEN.format(task_queue))}
+    started = {run.id: run.start_time async for run in client.list_workflows(_OPEN.format(task_queue))}
+    running = set(started)
     served = [order for order in listed.orders if order.needs_run]
-    checks = await _orders_without_run(client, served, running)
-    checks += await _runs_without_order(client, listed, running)
+    backlog = await _backlog(client, served, running, watcher_since)
+    checks = await _orders_without_run(client, served, running | backlog)
+    if backlog:
+        text = f"the watcher has just started, and has yet to start the runs of {len(backlog)} of {len(served)} orders"
+        checks.append(warn(AREA, text, "run the doctor again in a few minutes"))
+    # The order of a later run may have been made after the listing.
+    later = {run for run, start in started.items() if listed_at and start > listed_at - _CLOCK_SKEW}
+    checks += await _runs_without_order(client, listed, running - later)
     return checks or [ok(AREA, f"each of {len(served)} orders has a run, and no run is left without its order")]
+
+
+async def _backlog(client: Client, served: Sequence[Order], running: set[str], since: datetime | None) -> set[str]:
+    """Returns the workflow ids that a new watcher has not had the time to start in an empty Temporal."""
+    if since is None or datetime.now(UTC) > since + _WATCHER_START + len(served) * _START_OF_A_RUN:
+        return set()
+    inherited = {order.ref.workflow_id for order in served if order.created and order.created <= since}
+    return {workflow_id for workflow_id in inherited - running if await _described(client, workflow_id) is None}
 
 
 async def _orders_without_run(client: Client, served: Sequence[Order], running: set[str]) -> list[Check]:
