@@ -5,6 +5,7 @@ on:
     branches: [main]
   pull_request:
   workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
@@ -30,6 +31,16 @@ jobs:
       - run: make demo ARGS=--once
       - run: make down
       - run: make test
+
+  image:
+    name: The image builds and starts
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - run: docker build -f deploy/image/Dockerfile -t c5c3-orders .
+      - run: docker run --rm --read-only c5c3-orders install > /dev/null
+      - run: docker run --rm --read-only --entrypoint temporal c5c3-orders --version
 
   rest:
     name: Admission, life cycles, the manual, the upgrade and outages

@@ -18,6 +18,5 @@ jobs:
         with:
           fetch-depth: 0  # the upgrade tests take earlier releases from the history
       - uses: ./.github/actions/prepare
-      - run: sudo apt-get update && sudo apt-get install --yes debootstrap debian-archive-keyring
-      # The phase `image` builds a Debian root, which needs root.
+      # The tests install Chromium if it is missing, which needs root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" make prove KEEP_GOING=1

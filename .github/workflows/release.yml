@@ -9,7 +9,11 @@ permissions:
   contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   release:
+    needs: ci
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -24,11 +28,19 @@ jobs:
           echo "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >> "$GITHUB_ENV"
       - name: Build the wheel and the charts, and compare their versions with the tag
         run: |
-          make dist
+          make dist ARGS="--image-repository $REGISTRY/c5c3-orders"
           ls "dist/c5c3_orders-$VERSION-py3-none-any.whl" "dist/c5c3-orders-$VERSION.tgz" "dist/target-cluster-access-$VERSION.tgz"
+      - name: Pin the base images to the digests that their tags have now
+        run: |
+          for name in BASE TEMPORAL; do
+            image=$(sed -n "s/^ARG $name=//p" deploy/image/Dockerfile)
+            docker pull --quiet "$image"
+            pinned=$(docker inspect --format '{{index .RepoDigests 0}}' "$image")
+            echo "$name=$image@${pinned#*@}" >> "$GITHUB_ENV"
+          done
       - name: Build the image, and start it
         run: |
-          docker build -f deploy/image/Dockerfile -t "$REGISTRY/c5c3-orders:$VERSION" .
+          docker build -f deploy/image/Dockerfile --build-arg BASE --build-arg TEMPORAL -t "$REGISTRY/c5c3-orders:$VERSION" .
           docker run --rm --read-only "$REGISTRY/c5c3-orders:$VERSION" --help
       - name: Push the image and the charts
         env:
@@ -45,4 +57,5 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           awk -v version="$VERSION" '/^## / { wanted = ($2 == version); next } wanted' CHANGELOG.md > notes.md
+          echo "The image is built from $BASE and $TEMPORAL." >> notes.md
           gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "$VERSION" --notes-file notes.md

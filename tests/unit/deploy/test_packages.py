@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from deploy import dist
 from tests import ROOT
 from tests.support.archives import unpack
 from tests.support.deploy import argo
@@ -131,3 +132,9 @@ def test_gitops_docs_page_uses_valid_chart_values_and_documented_reasons(helm: H
 
     documented = re.findall(r"^\| `(\w+)` \|", (ROOT / "docs" / "reasons.md").read_text(), re.MULTILINE)
     assert set(re.findall(r"(\w+) = true", argo.script())) < set(documented)
+
+
+def test_chart_that_is_packaged_with_an_image_repository_needs_no_values(helm, tmp_path):
+    dist.package_charts(helm.program, tmp_path, "registry.example:5000/orders")
+    (chart,) = tmp_path.glob("c5c3-orders-*.tgz")
+    assert "image: registry.example:5000/orders:" in helm.run("template", chart)
