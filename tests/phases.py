@@ -1,7 +1,7 @@
 """The phases of `make test`, `make test-rest` and `make prove`, and the tests of each.
 
 A phase names folders, files or single tests. A test belongs to the phase with the longest path that covers it, and
-among equal paths to the first phase. `make prove` names every top folder, so no test is left without a phase.
+among equal paths to the first phase. `make prove` names every top folder except that of `make test-pods`.
 A phase runs its paths in the given order. Long files come first, so that no process ends up working alone.
 """
 
@@ -203,7 +203,6 @@ PROVE = (
         ),
         processes=5,
     ),
-    Phase("image", ("prove/test_image.py",)),
 )
 
 TIERS = {"check": CHECK, "quick": QUICK, "rest": REST, "all": (*QUICK, *REST), "prove": PROVE}

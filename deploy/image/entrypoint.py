@@ -14,5 +14,5 @@ if __name__ == "__main__":
     names_module = bool(arguments) and arguments[0].partition(".")[0] in PACKAGES
     if not names_module:
         arguments = ["worker.cli", *arguments]
-    # The program replaces this process, so it receives the kubelet's signals.
+    # The program replaces this process, so it receives the signals that tini passes on.
     os.execv(sys.executable, [sys.executable, "-m", *arguments])

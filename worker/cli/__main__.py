@@ -17,7 +17,6 @@ import click
 from click import Argument, Context, Option, Parameter
 
 from worker.cli import FILES, arguments, resolve, verbs
-from worker.cli.errors import NotDone
 from worker.cli.manifests.commands import install, new
 from worker.cli.plane.group import plane
 from worker.cli.selftest.command import selftest
@@ -73,12 +72,7 @@ def _program(name: str, package: str, text: str) -> click.Command:
     """Returns a command that passes all its arguments, including --help, to `python -m PACKAGE`."""
 
     def start(argv: Sequence[str]) -> None:
-        try:
-            module = importlib.import_module(f"{package}.__main__")
-        except ModuleNotFoundError as error:
-            if error.name != package:
-                raise
-            raise NotDone(f"{name} is not part of the image. Run it where the Python package is installed") from None
+        module = importlib.import_module(f"{package}.__main__")
         click.get_current_context().exit(module.main(argv, prog=f"{PROGRAM} {name}") or 0)
 
     return click.Command(

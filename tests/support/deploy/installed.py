@@ -26,13 +26,13 @@ from deploy.local.part import Stack
 from deploy.local.parts import external_plane, operator, temporal
 from deploy.local.parts.crds import load
 from tests import ROOT
-from tests.support.deploy.helm import ACCESS, PRODUCT, Helm, Object, variables
-from tests.support.deploy.image import ENTRYPOINT
+from tests.support.deploy.helm import ACCESS, DEPLOY, PRODUCT, Helm, Object, variables
 from tests.support.stack.stage import PLANES, Stage, until
 from tests.support.worker.program import Program, free_port
 
 RELEASES = {"management": ("c5c3-orders", PRODUCT), "target": ("target-cluster-access", ACCESS)}
 DEPLOYMENTS = {"worker": "c5c3-orders-worker", "watcher": "c5c3-orders-watcher", "standalone": "c5c3-orders"}
+ENTRYPOINT = DEPLOY / "image" / "entrypoint.py"
 SYSTEM = operator.SYSTEM
 ASSIGNED = "team-a"
 GUARD = "c5c3-orders-uninstall"

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from importlib import resources
 from itertools import product
 from typing import Any
 
@@ -80,7 +79,7 @@ def needed_on_target(served: Sequence[str | None], keystones: Sequence[str]) -> 
 
 
 def _objects(manifest: str) -> Iterator[Any]:
-    text = (resources.files("worker.cli") / "rights" / f"{manifest}.yaml").read_text()
+    text = (FILES / "deploy" / "rbac" / f"{manifest}.yaml").read_text()
     return (document for document in yaml.safe_load_all(text) if document)
 
 

@@ -30,8 +30,6 @@ _STORES = "c5c3-orders-stores"
 
 def manifests(*, serve: Sequence[str], operator_namespace: str, kubeconfig: Path | None, context: str | None) -> str:
     """Returns the YAML. Raises NotDone."""
-    if not (_DEPLOY / "crds").is_dir():
-        raise NotDone("install is not part of the image. Run it where the Python package is installed")
     if operator_namespace in serve:
         raise NotDone(f"--serve {operator_namespace}: a plane needs another namespace than the product's own", 2)
     objects = _load("rbac/management.yaml", "rbac/people.yaml")

@@ -1,1 +1,0 @@
-../../../deploy/rbac/management.yaml

@@ -1,1 +1,0 @@
-../../../deploy/rbac/planes.yaml
