@@ -50,7 +50,7 @@ planes:
   # deletion would remove all of those from Keystone.
   protectNamespaces: true
 
-# Whether the passwords of KeystoneUsers and the application credentials are copied to OpenBao before they are delivered. Without the
+# Whether KeystoneUsers' passwords, application credentials and vhosts' logins are copied to OpenBao before they are delivered. Without the
 # backup they need neither OpenBao, External Secrets nor cert-manager.
 backup:
   enabled: true
