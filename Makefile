@@ -11,7 +11,7 @@ COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-head
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-all test-rest check docs dist lock prove history bench scale chaos up down status logs clean
+.PHONY: demo test test-all test-rest test-pods check docs dist lock prove history bench scale chaos up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
@@ -25,6 +25,9 @@ test-all: history .venv/ready     ## `make test`, then `make test-rest`: the tes
 test-rest: history .venv/ready    ## admission, Temporal, packaging, life cycles, the manual, the upgrade, outages
 	$(RUN) -m tests.run rest $(SELECTION)
 
+test-pods: .venv/ready            ## builds the image, and installs the chart on a real kubelet; needs root
+	$(RUN) -m tests.pods $(ARGS)
+
 check: .venv/ready                ## seconds, no stack: lint, types, import contracts, pure tests
 	$(RUN) -m tests.run check
 
@@ -33,11 +36,12 @@ docs: .venv/ready                 ## the documentation as a site in build/docs; 
 	@echo "build/docs/index.html"
 
 dist: .venv/ready                 ## the wheel and both packaged charts, in dist/
-	$(RUN) -m deploy.dist
+	$(RUN) -m deploy.dist $(ARGS)
 
 lock:                             ## pins the Python packages of development, of the image and of the stack; needs uv
 	$(COMPILE) pyproject.toml --extra dev -o requirements.lock $(ARGS)
 	$(COMPILE) pyproject.toml -c requirements.lock -o deploy/image/requirements.lock
+	$(COMPILE) deploy/image/build.in -c requirements.lock -o deploy/image/build.lock
 	for each in deploy/local/*.in; do $(COMPILE) $$each -o $${each%.in}.lock $(ARGS) || exit; done
 
 prove: history .venv/ready        ## every other test; PHASES="api chaos" runs only those phases; or pytest with ARGS

@@ -32,8 +32,11 @@ ALLOWED = {
     "api": {"temporal_env", "api_stack"},
     "e2e": {"real_stack"},
     "prove": SERVERS,
+    "pods": set(),
 }
 
+# pytest still collects a folder that its command line names.
+collect_ignore = ["pods"]
 
 allow_deep_objects()
 

@@ -30,6 +30,8 @@ def phases_of(test, *markers):
 @pytest.mark.parametrize("markers", [(), ("prove",), ("alone",), ("in_memory",), ("prove", "alone")], ids=str)
 def test_a_new_test_in_any_file_has_exactly_one_phase(markers):
     for file in (ROOT / "tests").rglob("test_*.py"):
+        if file.parent.name == "pods":
+            continue  # `make test-pods` runs that whole folder
         (phase,) = phases_of(f"{file.relative_to(ROOT / 'tests')}::test_new", *markers)
         assert phase in PROVE or "prove" not in markers, file
         assert not (phase.shares_stack and ("alone" in markers or "outages" in file.parts)), file

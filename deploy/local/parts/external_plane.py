@@ -40,7 +40,7 @@ def login_file(stack: Stack) -> Path:
     return stack.folder / "keystone" / "plane-clouds.yaml"
 
 
-async def _provide_login(stack: Stack) -> None:
+async def provide_login(stack: Stack) -> None:
     """Makes the plane's user and its credential, unless the saved credential still works."""
     file = login_file(stack)
     saved = file.read_text() if file.exists() else ""
@@ -92,7 +92,7 @@ class ExternalPlane(Part):
         clouds = yaml.safe_load(planes.clouds_yaml(stack))
         clouds["clouds"]["admin"]["cacert"] = str(keystone.authority_pair(stack).certificate)
         write_secret(admin_file(stack), yaml.safe_dump(clouds).encode())
-        await _provide_login(stack)
+        await provide_login(stack)
         inherited = {key: value for key, value in os.environ.items() if not key.startswith("OS_")}
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "worker.cli", "plane", "init", NAME, "-n", NAMESPACE, "--os-cloud", "admin"),

@@ -1,0 +1,132 @@
+"""Adds a node to the stack's management cluster: containerd, a kubelet, the scheduler and the workloads' controllers.
+
+There is no kube-proxy and no DNS. The node itself has the address of the Service `kubernetes`, and forwards three ports
+from there to the stack. Nothing here is stopped, because every process ends with the namespaces of `confine.sh`.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from deploy.local import kube, pki, processes, stack
+from deploy.local.authority import LOCAL_NAMES
+from deploy.local.commands import run
+from deploy.local.part import PartError, Process, Stack
+from deploy.local.parts import crds, keystone
+from deploy.local.provide import programs
+from deploy.local.provide.published import Published
+from tests.pods import image
+
+INSTANCE = "test-pods"
+PARTS = ("korc", "standin-roleassignment", "temporal")
+FOLDER = image.FOLDER / "node"
+CONFINED = "TEST_PODS_CONFINED"
+"""A variable that is set only inside the node's namespaces."""
+ADDRESS = "10.96.0.1"
+PODS = "10.244.0.0/24"
+PORTS = {"management": 443, "keystone": 5000, "temporal": 7233}
+CNI = "/usr/lib/cni"
+
+_KUBELET = Published(
+    "kubernetes-node=1.34.3=h6950dcc_0",
+    "bin/kubelet",
+    "2ad870ad8534b0060053fae12b24bd7983ca093ab445e1f8effb52b5cf0690d7",
+)
+_SCHEDULER = Published(
+    programs.KUBERNETES, "bin/kube-scheduler", "2a1ceda5d5bb23ff2c63c7a0fbd955bb5d4efa7446a0bf7170fbd07db63d86fa"
+)
+PROGRAMS = {image.FOLDER / f"{Path(each.file).name}-{each.sha256[:12]}": each for each in (_KUBELET, _SCHEDULER)}
+
+_CONTROLLERS = "deployment,replicaset,job,cronjob,nodelifecycle,root-ca-cert-publisher"
+_CONTAINERD = f"""version = 2
+disabled_plugins = ["io.containerd.internal.v1.opt"]
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "{image.PAUSE}"
+restrict_oom_score_adj = true
+disable_apparmor = true
+cni = {{bin_dir = "{CNI}", conf_dir = "{FOLDER}"}}
+"""
+_NETWORK = {
+    "cniVersion": "1.0.0",
+    "name": "pods",
+    "plugins": [{"type": "ptp", "ipam": {"type": "host-local", "subnet": PODS, "routes": [{"dst": "0.0.0.0/0"}]}}],
+}
+_KUBELET_CONFIGURATION = {
+    "apiVersion": "kubelet.config.k8s.io/v1beta1",
+    "kind": "KubeletConfiguration",
+    # Only the processes of this network namespace reach it, and no pod does.
+    "address": "127.0.0.1",
+    "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
+    "authorization": {"mode": "AlwaysAllow"},
+    "cgroupDriver": "cgroupfs",
+    "resolvConf": "",
+    # It leaves the machine's settings and folders alone.
+    "protectKernelDefaults": True,
+    "makeIPTablesUtilChains": False,
+    "oomScoreAdj": 0,
+    "enforceNodeAllocatable": [],
+    "volumePluginDir": "/var/lib/kubelet/volume-plugins",
+    # The machine's swap and full disk are no reason to stop.
+    "failSwapOn": False,
+    "evictionHard": {"memory.available": "0%"},
+    "imageGCHighThresholdPercent": 100,
+}
+
+
+async def start(patch: pytest.MonkeyPatch) -> Stack:
+    """Starts the stack and the node, and returns when the node is Ready and has the images."""
+    assert CONFINED in os.environ, "only `make test-pods` may start the node"
+    for module in (pki, keystone):
+        patch.setattr(module, "LOCAL_NAMES", (*LOCAL_NAMES, ADDRESS))
+    patch.setattr(keystone, "auth_url", lambda _: f"https://{ADDRESS}:{PORTS['keystone']}/v3")
+    # The chart installs the CRD of ControlPlane, and the optional operators are not running.
+    patch.setattr(crds, "SOURCES", tuple(source for source in crds.SOURCES if programs.KORC in source))
+    patch.setattr(crds, "OURS", tuple(folder for folder in crds.OURS if folder.name != "upstream"))
+    here = stack.open_stack(INSTANCE)
+
+    def spawn(name: str, *argv: str | Path) -> None:
+        processes.start(here, f"node-{name}", Process(tuple(map(str, argv)), cwd=FOLDER))
+
+    for part, port in PORTS.items():
+        listen = f"TCP-LISTEN:{port},bind={ADDRESS},fork,nodelay,backlog=128"
+        spawn(f"to-{part}", "socat", listen, f"TCP:127.0.0.1:{here.ports[part]},nodelay")
+    (FOLDER / "containerd.toml").write_text(_CONTAINERD)
+    (FOLDER / "pods.conflist").write_text(json.dumps(_NETWORK))
+    (FOLDER / "kubelet.yaml").write_text(json.dumps(_KUBELET_CONFIGURATION))
+    spawn("containerd", "containerd", "--config=containerd.toml")
+    await stack.up(INSTANCE, PARTS)
+    for archive in image.ARCHIVES.values():
+        await run("ctr", "--namespace=k8s.io", "images", "import", archive, remedy="see node-containerd.log")
+
+    kubelet, scheduler = PROGRAMS
+    login = f"--kubeconfig={kube.kubeconfig(here, 'management')}"
+    single = (login, "--leader-elect=false", "--secure-port=0")
+    authority = f"--root-ca-file={pki.authority(here, 'management').certificate}"
+    spawn("controllers", programs.path(here.home, "controllers"), *single, f"--controllers={_CONTROLLERS}", authority)
+    spawn("scheduler", scheduler, *single)
+    spawn("kubelet", kubelet, login, "--config=kubelet.yaml", "--hostname-override=localhost", f"--node-ip={ADDRESS}")
+    try:
+        await kube.wait(here, "management", "nodes", None, "localhost", kube.condition("Ready"), 90)
+    except PartError as error:
+        raise PartError(f"{error}\n{processes.last_words(here, 'node-kubelet')}") from None
+    return here
+
+
+@contextmanager
+def dropping(part: str) -> Iterator[None]:
+    """Drops the pods' packets to a part of the stack, as a NetworkPolicy does."""
+    rule = f"ip saddr {PODS} tcp dport {PORTS[part]} drop"
+    subprocess.run(
+        ["nft", f"table ip test {{ chain in {{ type filter hook input priority 0; {rule}; }}; }}"], check=True
+    )
+    try:
+        yield
+    finally:
+        subprocess.run(["nft", "delete table ip test"], check=True)
