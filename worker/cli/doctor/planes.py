@@ -207,7 +207,8 @@ def _not_onboarded(plane: ControlPlane) -> Check:
     text = f"{plane.key}: DBCredentialsReady is not True"
     condition = find(plane.status.conditions, DB_CREDENTIALS_READY)
     if not _has_only_infrastructure(plane):  # the plane's own operator sets the condition
-        return fail(AREA, text, "onboard its database: c5c3-orders openbao setup-database-tenant")
+        remedy = "run `c5c3-orders openbao setup-database-tenant`, as docs/how-to/databases-and-vhosts.md shows"
+        return fail(AREA, text, remedy)
     if condition is None:
         return fail(AREA, f"{text}, because nothing serves it", settings.serve(plane.namespace))
     return fail(AREA, f"{text}: {condition.message or condition.reason}")

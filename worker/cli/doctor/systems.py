@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from worker.cli.doctor.check import Check, fail, warn
 from worker.cli.doctor.waits import is_frozen
+from worker.cli.names import some
 from worker.cli.orders import Order
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
@@ -136,5 +137,5 @@ def absence(area: str, fact: str, disables: str, needing: Sequence[Order], remed
     text = f"{fact}, which disables {disables}"
     if not needing:
         return warn(area, f"{text}; no order needs it")
-    more = f" and {len(needing) - 1} more" if len(needing) > 1 else ""
-    return fail(area, f"{text}; it is needed by {needing[0].ref.workflow_id}{more}", remedy)
+    names = some([order.ref.workflow_id for order in needing], 1)
+    return fail(area, f"{text}; it is needed by {names}", remedy)
