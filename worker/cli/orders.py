@@ -290,7 +290,7 @@ def _may_await_turn(meta: Meta, raw: Object) -> bool:
     """True for a young role assignment or application credential. Both kinds need a project."""
     if "projectRef" not in (raw.get("spec") or {}) or meta.creation_timestamp is None:
         return False
-    return datetime.now(UTC) - meta.creation_timestamp < _TURN
+    return not meta.deletion_timestamp and datetime.now(UTC) - meta.creation_timestamp < _TURN
 
 
 def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is_deleting: bool) -> tuple[str, str]:
@@ -310,7 +310,7 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
     if not is_deleting:
         return ready.reason, ready.message
     if ready.status == "True":
-        return "Deleting", "The teardown has not begun yet."
+        return "Deleting", "The deletion is requested, and no obstacle is reported yet."
     return "Deleting", ready.message
 
 

@@ -180,14 +180,17 @@ def condition_of(order: Body, type_: str) -> Body:
 
 def _why_not_ready(order: Body, type_: str, *, by_name: bool) -> str:
     """Returns why a referenced order cannot be used, or an empty string if it can."""
+    if order["metadata"].get("deletionTimestamp"):
+        return "it is being deleted"
     condition = condition_of(order, type_)
     if not condition:
         return "not reconciled yet"
-    if not _is_usable(order, condition, by_name=by_name):
-        return f"its {type_} reads {condition.get('reason')}"
-    if order["metadata"].get("deletionTimestamp"):
-        return "it is being deleted"
-    return ""
+    if _is_usable(order, condition, by_name=by_name):
+        return ""
+    cause = f"its {type_} reads {condition.get('reason')}"
+    if is_paused(order["metadata"].get("annotations")):
+        return f"it is paused, and {cause}"
+    return cause
 
 
 def _is_usable(order: Body, condition: Body, *, by_name: bool) -> bool:

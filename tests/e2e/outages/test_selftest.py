@@ -90,8 +90,8 @@ async def test_every_step_passes_on_a_sound_installation(tester):
     ("words", "cause", "remedy"),
     [
         (("-n", "default"), "NamespaceNotAssigned", "plane assign"),
-        (("--role", "admin"), "RoleNotAllowed", "plane assign"),
-        (("--plane", "openstack/typo"), "ControlPlaneNotFound", "controlPlaneRef"),
+        (("--role", "admin"), "RoleNotAllowed", "--role"),
+        (("--plane", "openstack/typo"), "ControlPlaneNotFound", "--plane"),
         (("-n", "kube-system"), "403", "cannot create"),
     ],
 )
@@ -133,6 +133,11 @@ async def test_unreachable_keystone_fails_the_login_and_the_team_is_deleted(test
         step = failure((await tester.run("--auth-url", f"https://{address}")).json)
     assert step["name"] == "login"
     assert "does not answer" in step["message"]
+
+
+async def test_address_without_tls_is_not_taken_for_a_bad_certificate(real_stack, tester):
+    said = await tester.run("--auth-url", f"https://127.0.0.1:{real_stack.stack.ports['temporal-ui']}")
+    assert "does not answer with TLS" in failure(said.json)["message"]
 
 
 async def test_404_of_a_proxy_is_no_refusal(real_stack, tester):

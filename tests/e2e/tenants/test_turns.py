@@ -24,9 +24,20 @@ async def test_role_and_credential_report_their_wait_for_a_user_that_cannot_be_s
     try:
         await tenant.credential.reads("CredentialReady", "WaitingForUser", seconds=BEFORE_THE_LIMIT)
         await tenant.role.reads("AssignmentReady", "WaitingForUser", seconds=BEFORE_THE_LIMIT)
+        if user_is == "paused":
+            await tenant.role.says("AssignmentReady", "it is paused")
     finally:
         where = (tenant.user.resource, tenant.namespace, tenant.name)
         await kube.patch(real_stack.stack, "management", *where, {"metadata": {"annotations": None}})
     if user_is == "paused":
         await tenant.credential.is_ready()
         assert await tenant.credential.logs_in()
+
+
+async def test_user_that_is_deleted_alone_names_its_holders_and_they_name_the_deletion(tenants):
+    tenant = tenants("held")
+    await tenant.ready()
+    await tenant.user.delete()
+    await tenant.user.reads("UserReady", "ReferencedByRoleAssignments", seconds=BEFORE_THE_LIMIT)
+    await tenant.role.quiet()
+    await tenant.role.says("AssignmentReady", "it is being deleted")

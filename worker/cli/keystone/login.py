@@ -160,6 +160,8 @@ def connect(
     try:
         return session, cast(AccessInfoV3, plugin.get_access(session))
     except exceptions.SSLError as error:
+        if any(code in _cause(error) for code in ("WRONG_VERSION_NUMBER", "record layer failure")):
+            raise NotDone(f"{url} does not answer with TLS: check its scheme and its port") from None
         raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {if_untrusted}") from None
     except exceptions.ConnectionError as error:
         raise Unanswered(f"Keystone at {url} does not answer: {_cause(error)}") from None

@@ -24,7 +24,15 @@ from workflows.reconcile.order import OrderRef
 LABEL = "c5c3.io/selftest"
 _POLL_SECONDS = 0.3
 _QUIET_SECONDS = 10
-_NO_WORKER = "Run `c5c3-orders doctor` as an administrator. It checks that the worker and the watcher run."
+_NO_WORKER = (
+    "Run `c5c3-orders doctor` as an administrator. It checks that the worker and the watcher run."
+    " If they are only busy, raise --timeout."
+)
+_OPTIONS = {
+    gates.CONTROL_PLANE_NOT_FOUND: "Check --plane, which becomes the orders' controlPlaneRef.",
+    "RoleNotAllowed": "Name an allowed role with --role, or allow this one with `c5c3-orders plane assign`.",
+}
+"""The usual remedies for these reasons are about manifests, which the user of this command has not written."""
 
 
 class Team:
@@ -161,6 +169,8 @@ def _remedy(order: Order) -> Remedy | None:
 
 
 def _advice(order: Order) -> list[str]:
+    if order.reason in _OPTIONS:
+        return [_OPTIONS[order.reason]]
     entry = _remedy(order)
     if entry is None:  # no worker has reported on the order, or on its deletion
         return [_NO_WORKER]
