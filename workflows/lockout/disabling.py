@@ -176,7 +176,7 @@ def read_and_write(
 
     If it was deleted during the lockout, the write would make K-ORC 3 adopt and change another resource of its name.
 
-    change  makes the write from the import, which is None if K-ORC cannot import the resource by its id
+    change  returns the write. It receives the import, or None if K-ORC cannot import the resource by its id
     """
     if not lookup.is_importable(child.status.id):
         return pending(what, message, [change(None)])
