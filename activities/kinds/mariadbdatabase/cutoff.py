@@ -57,10 +57,10 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
         has_children = bool(projection.seen.children)
 
         bao = await find_openbao(ctx)
-        is_role_removed = False
-        if bao is not None:
-            is_role_removed = await remove_role(ctx, bao, ctx.guard)
-        if bao is None or not is_role_removed:
+        if bao is None:
+            return _without_openbao(namespace, record, has_children=has_children)
+        is_role_removed = await remove_role(ctx, bao, ctx.guard)
+        if not is_role_removed:
             return _without_openbao(namespace, record, has_children=has_children)
 
         schema_name = record.schema_name if record else await _declared_schema(ctx)

@@ -12,8 +12,6 @@ from base64 import b64decode
 from collections.abc import Sequence
 from contextlib import closing, suppress
 
-from keystoneauth1 import exceptions
-
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from worker.cli.doctor import brokers, spelling, stores, systems
@@ -159,7 +157,7 @@ async def _application_credential(clusters: Clusters, plane: ControlPlane) -> li
     except NotDone as error:
         text = f"{plane.key}: its application credential was not checked for a restriction: {error}"
         in_pod = "KUBERNETES_SERVICE_HOST" in os.environ
-        if in_pod and isinstance(error.__context__, exceptions.ConnectTimeout | exceptions.ConnectFailure):
+        if in_pod and isinstance(error, login.Unanswered):
             text += ". The chart's NetworkPolicy may close that port to this pod. Run the doctor on your machine too"
         return [skip(AREA, text)]
     checks = []
