@@ -168,6 +168,9 @@ def look_up(lookup: Lookup, seen: Seen) -> Asking | Gone | Found:
 
 def prove(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildState:
     """Looks up a resource that has to exist. The state is READY for `TRUST` after the probe has found it."""
+    live = seen.of(probe)
+    if live is not None and _may_have_just_resolved(live, seen.now):
+        return asking(message, live).state()
     result = look_up(Lookup(probes=[probe], marks=marks, message=message, expires=True), seen)
     if isinstance(result, Asking):
         return result.state()
@@ -239,6 +242,15 @@ def _resolved(probe: Child) -> bool:
 def _resolved_at(probe: Child) -> datetime | None:
     """Returns when the import found its resource. If K-ORC has reported only the id, returns when it was created."""
     return korc.reported_at(probe) if korc.up_to_date(probe) else probe.metadata.creation_timestamp
+
+
+def _may_have_just_resolved(probe: Child, now: datetime) -> bool:
+    """True if the probe looks outdated only because a busy K-ORC has reported its id, but not yet the time.
+
+    The rest of the status may never come, so this holds for one more `TRUST` at most.
+    """
+    has_only_id = bool(probe.status.id) and not probe.status.conditions
+    return has_only_id and TRUST < korc.age(probe, now) <= 2 * TRUST
 
 
 def _resolved_at_once(probe: Child) -> bool:

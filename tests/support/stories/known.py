@@ -169,6 +169,14 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
         K-ORC restarts; a minute passes
         """,
     ),
+    "proofs that a busy K-ORC reports late, and with the id first": (
+        Tenants,
+        V2_6,
+        """
+        the order 'two' is placed
+        K-ORC takes a turn between an id and the other status
+        """,
+    ),
     "a project that came after the probe": (
         Projects,
         V2_6,
