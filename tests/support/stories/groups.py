@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.support.fakes.keystone import SOMEBODY
+from tests.support.stories import left_out
 from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.tenants import PROJECT, prefix
 from tests.support.world import World
@@ -148,3 +149,11 @@ class Groups(KeystoneStory):
             live = await self.find(name)
             if live and ready(live) and not self.changed:
                 assert live["status"]["groupID"] in self.granted(), f"{name!r} is Ready, and its group lacks the role"
+
+    async def is_served_again(self, ref: OrderRef) -> None:
+        """A restored order can be younger than its duplicate, which then has to be Ready in its place."""
+        if self.was_restored and left_out.DUPLICATES_REORDERED in self.left_out:
+            conditions = await self.world.conditions(ref)
+            if " is older " in conditions["Ready"]["message"]:
+                ref = self.ref("two" if ref.name == "one" else "one")
+        await super().is_served_again(ref)

@@ -434,11 +434,14 @@ class Story:
         await self.revocations.finish()
         await self.rests()
         for ref in served:
-            live = await self.world.live(ref)
-            assert ready(live), f"{ref.name!r} is not Ready after the undo: {_says(live)}"
+            await self.is_served_again(ref)
         assert self.logins() or not (served and had_logins), "no login works after the undo"
         await self.holds_in_the_end()
         await self.lockout_has_left_nothing()
+
+    async def is_served_again(self, ref: OrderRef) -> None:
+        live = await self.world.live(ref)
+        assert ready(live), f"{ref.name!r} is not Ready after the undo: {_says(live)}"
 
     def resources(self) -> object:
         """The content of the systems in which the orders create something."""

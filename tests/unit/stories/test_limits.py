@@ -213,3 +213,15 @@ def test_undo_enables_a_user_that_was_restored_from_before_the_revocation() -> N
         the user is lost and restored with status; a minute passes
         """
     play_limit(left_out.RESTORED_BEFORE_UNDO, Tenants, lines, fails_with="User .* stays disabled")
+
+
+@pytest.mark.xfail(
+    strict=True, raises=Limit, reason="A revocation is undone after a restore, and two orders name the same role"
+)
+def test_undo_gives_a_role_back_to_a_restored_order_that_has_a_duplicate() -> None:
+    lines = """
+        the order 'two' is placed; 10 s pass
+        the first order is lost and restored with status
+        a revocation and its undo are planned for the end
+        """
+    play_limit(left_out.DUPLICATES_REORDERED, Groups, lines, fails_with="'one' is not Ready after the undo")
