@@ -27,7 +27,8 @@ ALLOWED = [group for group in SPELLINGS.values() if group["name"] != "admins"]
 class Groups(KeystoneStory):
     """The order `one` is Ready at the start. Each group also has the role `reader`, from the administrator.
 
-    changed  a group was deleted behind K-ORC's back
+    changed       a group was deleted behind K-ORC's back
+    was_replaced  the first order has the children of a predecessor
     """
 
     kind = KEYSTONE_ROLE_ASSIGNMENT
@@ -36,6 +37,7 @@ class Groups(KeystoneStory):
     def __init__(self, korc: str, real: World | None = None) -> None:
         super().__init__(korc, real)
         self.changed = False
+        self.was_replaced = False
         self.member = self.keystone.id_of("Role", "member")
         self.corp = self.keystone.add("Domain", "corp")
         self.admins = self.add_group("admins", self.corp)
@@ -83,7 +85,7 @@ class Groups(KeystoneStory):
 
     @event("the first order is replaced by force with one for {}", *SPELLINGS)
     async def is_replaced(self, spelling: str) -> None:
-        await self.strip(self.ref("one"))
+        self.was_replaced |= await self.strip(self.ref("one"))
         await self.place("one", SPELLINGS[spelling])
 
     @event("the first order is lost and restored {} status", "with", "without")
@@ -151,8 +153,8 @@ class Groups(KeystoneStory):
                 assert live["status"]["groupID"] in self.granted(), f"{name!r} is Ready, and its group lacks the role"
 
     async def is_served_again(self, ref: OrderRef) -> None:
-        """A restored order can be younger than its duplicate, which then has to be Ready in its place."""
-        if self.was_restored and left_out.DUPLICATES_REORDERED in self.left_out:
+        """A restored or replaced order can be younger than its duplicate, which then has to be Ready in its place."""
+        if (self.was_restored or self.was_replaced) and left_out.DUPLICATES_REORDERED in self.left_out:
             conditions = await self.world.conditions(ref)
             if " is older " in conditions["Ready"]["message"]:
                 ref = self.ref("two" if ref.name == "one" else "one")

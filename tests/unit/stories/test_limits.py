@@ -216,12 +216,13 @@ def test_undo_enables_a_user_that_was_restored_from_before_the_revocation() -> N
 
 
 @pytest.mark.xfail(
-    strict=True, raises=Limit, reason="A revocation is undone after a restore, and two orders name the same role"
+    strict=True, raises=Limit, reason="A revocation is undone, and the younger of two duplicate orders had the role"
 )
-def test_undo_gives_a_role_back_to_a_restored_order_that_has_a_duplicate() -> None:
-    lines = """
+@pytest.mark.parametrize("how", ["lost and restored with status", "replaced by force with one for the same group"])
+def test_undo_gives_a_role_back_to_the_younger_of_two_duplicates(how) -> None:
+    lines = f"""
         the order 'two' is placed; 10 s pass
-        the first order is lost and restored with status
+        the first order is {how}
         a revocation and its undo are planned for the end
         """
     play_limit(left_out.DUPLICATES_REORDERED, Groups, lines, fails_with="'one' is not Ready after the undo")
