@@ -177,6 +177,16 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
         K-ORC takes a turn between an id and the other status
         """,
     ),
+    "a revoked credential that ends before its successor is delivered": (
+        EditedPlane,
+        V2_6,
+        """
+        the plane is changed to an application credential
+        the credential gets a new generation; a minute passes
+        the namespace is revoked
+        the plane's cloud gets another name
+        """,
+    ),
     "a project that came after the probe": (
         Projects,
         V2_6,

@@ -292,7 +292,9 @@ class EditedPlane(ServedPlane):
         assert all(row.maker == INSTALLATION for row in self.second.rows.values()), "the second Keystone was written to"
         for ref in self.all_refs():
             fault = await self._fault_of_secret(ref)
-            if await self._is_leaving(ref) or await self._is_locked_out():
+            # A credential that a restricted admin could not delete works for a moment after the undo.
+            is_revoked = (await self.auth(ref)).get("application_credential_id") in self.undeleted
+            if is_revoked or await self._is_leaving(ref) or await self._is_locked_out():
                 self.worked.discard(ref)
             elif fault:
                 assert ref not in self.worked, f"the Secret of {ref.name!r} has worked, and now {fault}"
