@@ -28,6 +28,7 @@ from tests.prove.conftest import INSTANCE
 from tests.support.plugins import PROMPT, Plugin, in_terminal
 from tests.support.temporal import temporal_program
 from tests.support.waiting import until
+from tests.support.watcher.forwarder import Forwarder, forwarding
 from tests.support.worker.program import Program, free_port
 from worker.cli import kubeconfig as persons
 from worker.settings import WorkerSettings
@@ -74,6 +75,22 @@ async def rotate_authority(here: Stack, cluster: str) -> None:
     await stack.kill_part(here, cluster)
     pki.authority(here, cluster).certificate.unlink()
     await stack.start_part(here, cluster)
+
+
+async def rotate_authority_while_serving(here: Stack, forwarder: Forwarder) -> None:
+    """The API server loads a certificate of a new CA without a restart. Then its clients have to connect again."""
+    pki.authority(here, "management").certificate.unlink()
+    pki.serving(here, "management")
+    admin = kube.kubeconfig(here, "management")
+    pki.client_kubeconfig(here, "management", "admin", admin, groups=("system:masters",))
+    await until(partial(stack.find("management").ready, here), seconds=120)
+    forwarder.cut()
+
+
+@pytest.fixture
+async def forwarder(servers: Stack) -> AsyncIterator[Forwarder]:
+    async with forwarding("127.0.0.1", servers.ports["management"]) as started:
+        yield started
 
 
 def worker_settings(here: Stack, config: Path) -> dict[str, str]:
@@ -206,20 +223,24 @@ async def test_a_worker_is_not_ready_until_it_has_the_new_ca(servers: Stack, tmp
         await worker.kill()
 
 
-async def test_run_prompts_for_the_login_once_and_survives_a_ca_rotation(servers: Stack, tmp_path: Path) -> None:
-    """It has three clients. This test is the last, because the Lease of `run` keeps workers from starting."""
+async def test_run_prompts_for_the_login_once_and_survives_a_ca_rotation(servers, forwarder, tmp_path):
+    """It has three clients. This test is the last, because the Lease of `run` keeps workers from starting.
+
+    The API server is not restarted. That can take more than ten seconds, after which `run` has to exit.
+    """
     plugin = Plugin(tmp_path)
     plugin.returns(token=(await new_token(servers))[0])
-    (tmp_path / "config").write_text(content(servers, plugin.user()))
+    server = f"https://127.0.0.1:{forwarder.port}"
+    (tmp_path / "config").write_text(content(servers, plugin.user(), server=server))
     path = os.pathsep.join([str(Path(temporal_program()).parent), os.defpath])
     environment = {"PATH": path, "PYTHONPATH": str(ROOT), "KUBECONFIG": str(tmp_path / "config")}
     async with in_terminal("-m", "worker.cli", "run", env=environment) as terminal:
         await terminal.shows(PROMPT)
         terminal.type("1234")
         await terminal.shows("serving orders")
-        await rotate_authority(servers, "management")
+        await rotate_authority_while_serving(servers, forwarder)
         await terminal.shows("its certificate is not accepted")
-        (tmp_path / "config").write_text(content(servers, plugin.user()))
+        (tmp_path / "config").write_text(content(servers, plugin.user(), server=server))
         order = {
             "apiVersion": "c5c3.io/v1alpha1",
             "kind": "KeystoneProject",

@@ -62,11 +62,15 @@ class Terminal:
         self.process = process
         self._descriptor = descriptor
         self._screen = ""
+        asyncio.get_running_loop().add_reader(descriptor, self._read)  # a program blocks on an unread terminal
 
-    async def screen(self) -> str:
+    def _read(self) -> None:
         with suppress(BlockingIOError):
             while chunk := os.read(self._descriptor, 65536):
                 self._screen += chunk.decode(errors="replace")
+
+    async def screen(self) -> str:
+        self._read()
         return self._screen
 
     async def shows(self, words: str) -> None:
@@ -92,5 +96,6 @@ async def in_terminal(*arguments: str, env: Mapping[str, str], log: Path | None 
         with suppress(ProcessLookupError):
             process.kill()
         await process.wait()
+        asyncio.get_running_loop().remove_reader(ours)
         os.close(ours)
         os.close(theirs)
