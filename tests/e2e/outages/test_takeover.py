@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from datetime import UTC, datetime
 
 import pytest
 
 from deploy.local import kube
-from tests.support.audit import requests
-from tests.support.stack.stage import FINALIZER, ORDERS, Object, Order, Stage, condition, until
+from tests.support.audit import requests, writes
+from tests.support.stack.stage import FINALIZER, ORDERS, Object, condition, until
 
 pytestmark = pytest.mark.timeout(1800)
-Place = Callable[..., Order]
 
 
 @pytest.mark.row("S30")
-async def test_order_from_cobaltcore_is_taken_over_with_only_status_writes(real_stack: Stage, place: Place) -> None:
+async def test_takeover_from_cobaltcore_writes_only_the_status_and_the_childs_keystone_id(real_stack, place):
     """Its children, finalizer and status as that operator leaves them, made while our programs are down."""
     here = real_stack.stack
     order = place("inherited")
@@ -66,6 +64,9 @@ async def test_order_from_cobaltcore_is_taken_over_with_only_status_writes(real_
     after, live_after = await order.managed(), await order.live()
     assert after is not None
     assert live_after is not None
+    assert after["metadata"].pop("annotations") == {"c5c3.io/keystone-id": row["id"]}
+    for child in (before, after):
+        del child["metadata"]["resourceVersion"], child["metadata"]["managedFields"]
     assert after == before
     assert live_after["spec"] == live_before["spec"]
     assert live_after["metadata"]["finalizers"] == [FINALIZER]
@@ -74,7 +75,8 @@ async def test_order_from_cobaltcore_is_taken_over_with_only_status_writes(real_
         assert condition(live_after, type_)["lastTransitionTime"] == since
         assert condition(live_after, type_)["reason"] == condition(live_before, type_)["reason"]
     ours = [r for r in requests(here, "management", real_stack.begun) if order.name in r.name]
-    assert [r for r in ours if r.verb not in ("get", "list", "watch") and not r.kind.endswith("/status.c5c3.io")] == []
+    besides_status = writes(r for r in ours if not r.kind.endswith("/status.c5c3.io"))
+    assert besides_status == [f"patch projects openstack/{order.child} -> 200"]
 
     await order.delete()
     await order.gone()

@@ -28,6 +28,11 @@ REQUESTS_TO_DELETE = 45
 EVENTS = 150
 
 
+def _records_ids(request: Request) -> bool:
+    """Each endpoint and each grant takes one patch beyond the budget. It records the ids that a restore needs."""
+    return request.resource in ("endpoints", "roleassignments") and (request.verb, request.code) == ("patch", 200)
+
+
 @pytest.mark.prove
 @pytest.mark.row("A18")
 @pytest.mark.alone
@@ -46,7 +51,9 @@ async def test_provisioning_stays_within_its_budget_of_requests_and_history_even
     asked = [each for each in every if each.at <= told]
     events = await service.events()
     print(f"to Ready: {len(asked)} requests, then {len(every) - len(asked)} more; {events} events")
-    assert len(asked) <= REQUESTS_TO_READY, "\n".join(map(str, asked))
+    recording = [each.resource for each in asked if _records_ids(each)]
+    assert sorted(recording) == ["endpoints", "endpoints", "roleassignments", "roleassignments"]
+    assert len(asked) - len(recording) <= REQUESTS_TO_READY, "\n".join(map(str, asked))
     assert events <= EVENTS
 
 
