@@ -39,10 +39,7 @@ async def test_plane_reports_a_changed_admin_password_and_can_be_recreated_witho
         ids = [{key: value for key, value in status.items() if key.endswith("ID")} for status in statuses]
         return ids, await tenant.credential.delivered()
 
-    await kube.apply(
-        here, "management", [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": plane.namespace}}]
-    )
-    async with administrator(real_stack) as admin:
+    async with administrator(real_stack) as admin, real_stack.served_namespace(plane):
         try:
             await apply(admin)
             await tenant.ready()
@@ -67,7 +64,6 @@ async def test_plane_reports_a_changed_admin_password_and_can_be_recreated_witho
             assert await state() == before
         finally:
             await tenant.remove()
-            await real_stack.drop_plane(plane)
     assert (
         await real_stack.keystone.users(name=tenant.name) == await real_stack.keystone.projects(name=tenant.name) == []
     )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from functools import partial
 
 import pytest
 import yaml
@@ -11,7 +10,7 @@ import yaml
 from deploy.local import kube
 from tests.support.command_line import run
 from tests.support.stack.admins import administrator, saved
-from tests.support.stack.stage import Plane, unique, until
+from tests.support.stack.stage import Plane, unique
 from tests.support.stack.tenants import Tenant
 
 pytestmark = pytest.mark.timeout(900)
@@ -20,21 +19,13 @@ pytestmark = pytest.mark.timeout(900)
 @pytest.fixture
 async def plane(real_stack, tmp_path):
     here, plane = real_stack.stack, Plane(unique("mine"), "my-cloud")
-    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": plane.namespace}}
-    await until(partial(kube.get, here, "management", "namespaces", None, plane.namespace), is_not_terminating)
-    async with administrator(real_stack) as admin:
+    async with administrator(real_stack) as admin, real_stack.served_namespace(plane):
         clouds = saved(tmp_path, mine=await admin.cloud_with_credential())
         words = ("plane", "init", plane.name, "-n", plane.namespace, "--assign", "team-a=member")
         printed = await run(here, *words, OS_CLIENT_CONFIG_FILE=clouds)
         assert printed.code == 0, printed.err
-        await kube.apply(here, "management", [namespace, *yaml.safe_load_all(printed.out)])
+        await kube.apply(here, "management", list(yaml.safe_load_all(printed.out)))
         yield plane
-        await real_stack.drop_plane(plane)
-        await until(partial(kube.get, here, "management", "namespaces", None, plane.namespace), is_not_terminating)
-
-
-def is_not_terminating(namespace):
-    return namespace is None or "deletionTimestamp" not in namespace["metadata"]
 
 
 async def delete_credential_after(tenant, **change):

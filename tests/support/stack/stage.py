@@ -365,6 +365,26 @@ class Stage:
                 await self.delete("management", kind, plane.namespace, one["metadata"]["name"])
         await self.delete("management", "namespaces", None, plane.namespace)
 
+    @asynccontextmanager
+    async def served_namespace(self, plane: Plane) -> AsyncIterator[None]:
+        """Provides the plane's namespace, and deletes both afterwards, because the next test uses the same namespace.
+
+        The plane's admin must outlast the block: K-ORC logs in before it releases an object.
+        """
+
+        async def is_not_terminating() -> bool:
+            live = await kube.get(self.stack, "management", "namespaces", None, plane.namespace)
+            return live is None or "deletionTimestamp" not in live["metadata"]
+
+        await until(is_not_terminating, bool)
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": plane.namespace}}
+        await kube.apply(self.stack, "management", [namespace])
+        try:
+            yield
+        finally:
+            await self.drop_plane(plane)
+            await until(is_not_terminating, bool)
+
     async def histories(self) -> dict[str, bytes]:
         """Every history that Temporal holds, by workflow and run, with the payloads as they were sent."""
         found: dict[str, bytes] = {}

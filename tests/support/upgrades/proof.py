@@ -192,21 +192,15 @@ def _has_gained(before: Snapshot, now: Snapshot, keys: Iterable[str]) -> bool:
 async def _served_plane(stage: Stage, release: Release) -> AsyncIterator[Ordered]:
     """A plane from that release's `plane init`. Its login is restricted, as the manual of 0.1.0 has recommended."""
     plane = Plane(unique("upgraded"), "my-cloud")
-    async with administrator(stage) as admin:
+    async with administrator(stage) as admin, stage.served_namespace(plane):
         clouds = saved(release.tree, mine=await admin.cloud_with_credential())
         words = ["plane", "init", plane.name, "-n", plane.namespace]
         words += ["--assign=team-a=member", "--allow-services=team-a"]
         manifests = list(yaml.safe_load_all(await release.run(stage, *words, OS_CLIENT_CONFIG_FILE=clouds)))
         (spec,) = (each["spec"] for each in manifests if each["kind"] == "ControlPlane")
         spec["namespaceAssignments"][0]["allowCatalogEntries"] = True
-        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": plane.namespace}}
-        await kube.apply(stage.stack, "management", [namespace, *manifests])
-        try:
-            yield Ordered(stage, "ControlPlane", plane.name, plane.namespace, "management", plane, spec)
-        finally:
-            for each in reversed(manifests):
-                resource = "controlplanes.c5c3.io" if each["kind"] == "ControlPlane" else "secrets"
-                await stage.delete("management", resource, plane.namespace, each["metadata"]["name"])
+        await kube.apply(stage.stack, "management", manifests)
+        yield Ordered(stage, "ControlPlane", plane.name, plane.namespace, "management", plane, spec)
 
 
 def _orders_of(stage: Stage, plane: Plane) -> list[Placed]:
