@@ -62,9 +62,8 @@ def check_server_and_name(order: DatabaseOrder, seen: Seen) -> Decision | None:
 
 def taken_by(order: DatabaseOrder, seen: Seen) -> str | None:
     """Returns the schema's other owner, if there is one. Only the log may show it, because it can be another tenant."""
-    plane = order.plane
-    if plane.database is not None and order.schema_name == (plane.database.database or "keystone"):
-        return f"ControlPlane {plane.key}"
+    if _is_planes_schema(order):
+        return f"ControlPlane {order.plane.key}"
     marks = manifests.marks(order.ref, order.uid)
     for database in seen.of_kind(DATABASE):
         if not marks.own(database.metadata) and _declares_schema(database, order):
@@ -73,8 +72,16 @@ def taken_by(order: DatabaseOrder, seen: Seen) -> str | None:
     return None if holder == order.ref.workflow_id else holder
 
 
+def _is_planes_schema(order: DatabaseOrder) -> bool:
+    database = order.plane.database
+    return database is not None and order.schema_name == (database.database or "keystone")
+
+
 def name_taken(order: DatabaseOrder) -> Decision:
-    """Refuses an order whose schema belongs to another Database, or is claimed by another order."""
+    """Refuses an order whose schema belongs to the plane or to another Database, or is claimed by another order."""
+    if _is_planes_schema(order):
+        message = f"Schema {order.schema_name!r} is reserved on the shared MariaDB. Order under another databaseName."
+        return refuse(reasons.COLLISION, message)
     message = (
         f"Schema {order.schema_name!r} is taken on the shared MariaDB, by something that this order did not create. It"
         " is never taken over: order under another databaseName. If a deleted order retained the schema, recreate that"

@@ -30,7 +30,11 @@ def managed(plane: ControlPlane) -> Gate | None:
     else:
         reason = reasons.NOT_MANAGED
         lack = "uses a foreign broker, whose administrator it does not know"
-    message = f"ControlPlane {plane.key} {lack}. A vhost needs spec.infrastructure.messaging.clusterRef."
+    if plane.external:
+        remedy = "A plane with an external Keystone cannot have one. Ask the platform team which plane offers vhosts."
+    else:
+        remedy = "A vhost needs spec.infrastructure.messaging.clusterRef."
+    message = f"ControlPlane {plane.key} {lack}. {remedy}"
     return Gate(reason=reason, message=message, requeue_after=REFRESH_SECONDS)
 
 

@@ -48,6 +48,15 @@ def refusing(story, error, when):
     return mock.patch.object(story.admin, "_request", request)
 
 
+@story_test
+async def test_order_on_a_plane_with_an_external_keystone_is_sent_to_another_plane(story):
+    await story.edit_plane(infrastructure=None, services={"keystone": {"mode": "External"}})
+    await story.is_placed("one")
+    await story.turns(1)
+    assert await reasons(story) == ("MessagingNotDeclared", "MessagingNotDeclared")
+    assert "which plane offers vhosts" in (await story.find("one"))["status"]["conditions"][0]["message"]
+
+
 @pytest.mark.row("Q03", "Q25")
 @story_test
 async def test_each_missing_broker_prerequisite_is_reported_on_both_conditions_and_recovers(story):

@@ -337,6 +337,7 @@ def test_refused_schema_names_cause_no_writes_and_only_slow_polls(name: str, rea
     scene.server()
     decision = decided(scene)
     assert (decision.verdict.reason, decision.verdict.requeue_after, decision.writes) == (reason, 600, ())
+    assert "Lease" not in decision.verdict.message
 
 
 @pytest.mark.row("M09")

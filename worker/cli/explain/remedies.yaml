@@ -675,7 +675,10 @@
         MessagingNotDeclared:
           meaning: The plane has no message bus.
           who: platform
-          help: Name a RabbitmqCluster in `spec.infrastructure.messaging.clusterRef` of the ControlPlane.
+          help: >-
+            Name a RabbitmqCluster in `spec.infrastructure.messaging.clusterRef` of the ControlPlane. A plane with an
+            external Keystone cannot have that field, so offer vhosts on a second plane. The tenant then deletes the
+            order, and creates it again with that plane.
         MessagingNotManaged:
           meaning: >-
             The plane uses a broker that is not a RabbitmqCluster, so the worker has no administrator's login for it.
