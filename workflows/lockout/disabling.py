@@ -21,7 +21,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, done, impossible, pending
 from workflows.children.state import Phase
 from workflows.keystone import korc, lookup
-from workflows.keystone.child import decide_child, retry_latched, unlatch
+from workflows.keystone.child import decide_child, retry_latched, switch_login, unlatch
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.provision import adoption
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
@@ -186,6 +186,17 @@ def read_and_write(
     return pending(what, message, [change(probe), write(Act.DELETE, reference_to(probe))])
 
 
+def wait_for_korc(what: str, message: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+    """Reports that K-ORC has work left on the child, and removes what would keep K-ORC from finishing it.
+
+    The plane's login may have got another name. The order is locked out, so it does not update its children.
+    """
+    writes = switch_login(child, children.plane.managed_cred_ref)
+    if not writes:
+        writes = decide_child(reference_to(child), children.marks, seen).writes
+    return pending(what, f"{message} ({korc.quoted(child)}).", writes)
+
+
 def _read(what: str, child: Child, children: Manifests, seen: Seen) -> Child | Progress:
     """Imports the child's resource. Returns the import once it has found the resource, and the progress until then."""
     wanted = _lookup_of(child, children, seen)
@@ -229,8 +240,7 @@ def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests,
     A write of the same spec would not wake K-ORC, so the child is unlatched instead.
     """
     if not korc.idle(child):
-        state = decide_child(reference_to(child), children.marks, seen)
-        return pending(what, f"K-ORC has yet to disable it ({korc.quoted(child)}).", state.writes)
+        return wait_for_korc(what, "K-ORC has yet to disable it", child, children, seen)
     writes = [unlatch(child, seen.now), write(Act.DELETE, reference_to(probe))]
     return pending(what, "K-ORC is about to disable it.", writes)
 
@@ -249,7 +259,7 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *
     verb = "enable" if enabled else "disable"
     if state.phase is Phase.FAILED and not korc.may_recover(child):
         return impossible(what, f"Keystone refuses to {verb} it ({korc.quoted(child)}).")
-    return pending(what, f"K-ORC has yet to {verb} it ({korc.quoted(child)}).", state.writes)
+    return wait_for_korc(what, f"K-ORC has yet to {verb} it", child, children, seen)
 
 
 def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:

@@ -13,7 +13,6 @@ from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, impossible, nothing_to_do, pending
 from workflows.keystone import korc
-from workflows.keystone.child import decide_child
 from workflows.keystone.provision import adoption
 from workflows.lockout import disabling
 from workflows.lockout.disabling import Before
@@ -96,8 +95,7 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
 
     number = max(made_by_undo)
     if not passwords.applied_password(user):  # K-ORC would only record the new password
-        state = decide_child(reference_to(user), children.marks, seen)
-        return pending(what, f"K-ORC has not reported its password yet ({korc.quoted(user)}).", state.writes)
+        return disabling.wait_for_korc(what, "K-ORC has not reported its password yet", user, children, seen)
     if current < number:
         change = {
             "metadata": {"annotations": {passwords.GENERATION: str(number), disabling.MISSED: None}},
@@ -106,8 +104,7 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
         replacing = patch(reference_to(user), change)
         return disabling.read_and_write(what, message, user, lambda _probe: replacing, children, seen)
     if not passwords.is_applied(children, user, current):
-        state = decide_child(reference_to(user), children.marks, seen)
-        return pending(what, f"Keystone does not have its new password yet ({korc.quoted(user)}).", state.writes)
+        return disabling.wait_for_korc(what, "Keystone does not have its new password yet", user, children, seen)
     if superseded := passwords.superseded(children, current, seen):
         return pending(what, message, superseded)
     return None
