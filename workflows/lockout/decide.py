@@ -130,6 +130,10 @@ class TenantOrder:
             return "it has not been reconciled yet"
         return f"{unmet.reason}: {unmet.message}"
 
+    def is_created_after(self, moment: datetime) -> bool:
+        created = self.meta.creation_timestamp
+        return created is not None and created > moment
+
 
 @dataclass(frozen=True)
 class Tenant:
@@ -178,7 +182,7 @@ def disabled_projects(lockout: Lockout, accesses: Sequence[Access]) -> frozenset
 def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
     """Returns the report after a pass that takes access away. `tenant` must have been read before that pass."""
     # An order that is created later is refused from its start, and must not reopen the phase.
-    waits = [] if report.phase is LockoutPhase.TAKEN else _not_yet_stopped(tenant, _age(report, now))
+    waits = [] if report.phase is LockoutPhase.TAKEN else _not_yet_stopped(tenant, report, now)
     entries = [*accesses, *waits]
     phase = LockoutPhase.TAKING if any(entry.pending for entry in entries) else LockoutPhase.TAKEN
     return _entering(report, phase, now).listing(entries)
@@ -189,7 +193,7 @@ def after_giving_back(
 ) -> Report:
     """Returns the report after a pass that gives access back."""
     # The orders' status has to show the lockout first, or a status from before it would count as restored.
-    waits = [wait for wait in _not_yet_stopped(tenant, _age(report, now)) if wait.pending]
+    waits = [wait for wait in _not_yet_stopped(tenant, report, now) if wait.pending]
     entries = [*accesses, *_projects_without_child(lockout, accesses), *waits]
     phase = LockoutPhase.GIVING_BACK if any(entry.pending for entry in entries) else LockoutPhase.RESTORING
     return _entering(report, phase, now).listing(entries)
@@ -238,23 +242,23 @@ def pause(report: Report, now: datetime) -> float | None:
     return min(max(FIRST_PAUSE, _age(report, now) / 10), _LONGEST_PAUSE)
 
 
-def _not_yet_stopped(tenant: Tenant, waited: float) -> list[Access]:
+def _not_yet_stopped(tenant: Tenant, report: Report, now: datetime) -> list[Access]:
     """Returns a report entry for each order that has not reported the lockout yet, and so may still be writing.
 
-    Frozen orders are left out, because they run no steps. `waited` is the age of the phase in seconds. After
-    `REFUSED_SECONDS`, the entries are no longer pending.
+    Frozen orders are left out, because they run no steps. Once the phase has lasted `REFUSED_SECONDS`, the entries
+    are no longer pending.
     """
-    is_late = waited > REFUSED_SECONDS
+    is_late = _age(report, now) > REFUSED_SECONDS
     if tenant.unread:
         # No step begins to write unless it has read its order, so the wait is enough.
         entry = _of_cluster(f"their status may not show the lockout: {tenant.unread}")
         return [entry.model_copy(update={"done": is_late})]
+    silent = [order for order in tenant.orders if not order.reports_lockout and not order.frozen_by]
+    if is_late:
+        # An order that was created during the phase is refused from its start, and may not have had time to say so.
+        silent = [order for order in silent if not order.is_created_after(report.entered)]
     message = f"it has not reported {ACCESS_REVOKED} yet, so one of its steps may still write"
-    return [
-        Access(order=order.title, what=WHOLE_ORDER, final=is_late, message=message)
-        for order in tenant.orders
-        if not order.reports_lockout and not order.frozen_by
-    ]
+    return [Access(order=order.title, what=WHOLE_ORDER, final=is_late, message=message) for order in silent]
 
 
 def _projects_without_child(lockout: Lockout, accesses: Sequence[Access]) -> list[Access]:
