@@ -20,8 +20,10 @@ from workflows.declaration.kind import Registry
 from workflows.declaration.steps import RELEASE_CLAIMS, Delete, Stage
 from workflows.reconcile import gates
 from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.conditions import DELETING, false_types
 from workflows.reconcile.observed import Key
 from workflows.reconcile.payloads import Remains
+from workflows.reconcile.verdict import Verdict, not_ready
 
 _log = logging.getLogger(__name__)
 
@@ -29,7 +31,7 @@ _log = logging.getLogger(__name__)
 async def remove(ctx: StepContext, registry: Registry, functions: Functions) -> Remains:
     """Removes as much as possible now, and returns what remains. Without a write guard it only reads."""
     if held := await references.holds(ctx, registry):
-        return Remains(held=held)
+        return _held_by(held, ctx)
     if ctx.kind.removal is None:
         return Remains()
     if gates.cluster_name(ctx.inputs.ref) or gates.order_name(ctx.inputs.ref):
@@ -45,7 +47,7 @@ async def _run_in_order(ctx: StepContext, stages: Sequence[Delete | Stage], func
     for stage in stages:
         removing = await _run(ctx, stage, functions)
         if removing.held:
-            return Remains(held=removing.held)
+            return _held_by(removing.held, ctx)
         if not removing.left:
             continue
         left += removing.left
@@ -57,6 +59,17 @@ async def _run_in_order(ctx: StepContext, stages: Sequence[Delete | Stage], func
     if not left:
         return Remains()
     return Remains(left=left, retried=ctx.retries.going_on)
+
+
+def _held_by(holds: tuple[Verdict, ...], ctx: StepContext) -> Remains:
+    """Reports the holds, and replaces the cause of every other False condition, which no step updates any more."""
+    held_types = {hold.type for hold in holds}
+    replacements = [
+        not_ready(type_, DELETING, holds[0].message, holds[0].requeue_after)
+        for type_ in false_types(ctx.inputs.order.status, ctx.kind.condition_types)
+        if type_ not in held_types
+    ]
+    return Remains(held=(*holds, *replacements))
 
 
 async def _try_each(ctx: StepContext, stages: Sequence[Delete | Stage], functions: Functions) -> None:

@@ -16,6 +16,7 @@ READY = "Ready"
 ALL_READY = "AllReady"
 NOT_ALL_READY = "NotAllReady"
 PAUSED = "Paused"
+DELETING = "Deleting"
 
 
 def ready(types: Sequence[str], verdicts: Mapping[str, bool], note: str, reason: str = NOT_ALL_READY) -> Verdict:
@@ -43,6 +44,12 @@ def first_cause(live: Mapping[str, Any], types: Sequence[str], verdicts: Sequenc
         if condition.get("status") == "False":
             return f"{type_} is False ({condition.get('reason')}): {condition.get('message')}"
     return ""
+
+
+def false_types(live: Mapping[str, Any], types: Sequence[str]) -> list[str]:
+    """Returns those of the types whose condition is False in the live status."""
+    unmet = {condition.get("type") for condition in live.get("conditions") or () if condition.get("status") == "False"}
+    return [type_ for type_ in types if type_ in unmet]
 
 
 def changes(

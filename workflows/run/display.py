@@ -17,7 +17,6 @@ from workflows.reconcile.times import rfc3339
 from workflows.run import search
 from workflows.run.schedule import NextWait, Result
 
-DELETING = "Deleting"
 _MARKUP = re.compile(r"[\\*_~<&\[@]|://|www\.|^[#>+-]", re.IGNORECASE)
 
 
@@ -30,7 +29,7 @@ def unready_reason(result: Result) -> str:
     """Returns the search attribute `OrderReason` of an order that is not Ready."""
     if result.unmet:
         return result.unmet[0].reason
-    return DELETING if result.tearing_down else conditions.NOT_ALL_READY
+    return conditions.DELETING if result.tearing_down else conditions.NOT_ALL_READY
 
 
 def waiting_for(result: Result) -> str:

@@ -16,10 +16,10 @@ with workflow.unsafe.imports_passed_through():
     from workflows.declaration.sequence import run_steps
     from workflows.declaration.steps import Step
     from workflows.reconcile import payloads
+    from workflows.reconcile.conditions import DELETING, false_types
     from workflows.reconcile.inspecting import Inspected, Inspecting
     from workflows.reconcile.verdict import Outcome, Verdict, not_ready
     from workflows.run import patches
-    from workflows.run.display import DELETING
     from workflows.run.failures import Finished, StepFailed
 
 # The status of a Ready order must not wait for six attempts. The run retries a usable order within its grace period.
@@ -170,9 +170,7 @@ class Teardown(Run):
 
     def replacement_verdicts(self) -> tuple[Verdict, ...]:
         """Returns a `Deleting` verdict for each False condition. No step runs any more that would update its cause."""
-        stored = self.order.status.get("conditions") or ()
-        unmet = {condition.get("type") for condition in stored if condition.get("status") == "False"}
-        types = [type_ for type_ in self.kind.condition_types if type_ in unmet]
+        types = false_types(self.order.status, self.kind.condition_types)
         if not types or self.order.paused or not self.patches.take(patches.DELETION_REPLACES_CAUSES):
             return ()
         return tuple(not_ready(type_, DELETING, "The order is being deleted.") for type_ in types)
