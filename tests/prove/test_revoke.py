@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from deploy.local import kube
 from tests.e2e.tenants.test_restricted_admin import plane  # noqa: F401
+from tests.support.stack.admins import administrator, saved
 from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import unique
+from tests.support.stack.stage import PLANES, Plane, condition, unique
 from tests.support.stack.tenants import Tenant
 from tests.support.stack.vhosts import needs_broker
 
@@ -62,6 +64,35 @@ async def test_revoke_and_undo_work_with_a_restricted_admin_credential(real_stac
     await tenant.ready()
     await _ends_and_comes_back(tenant, Shell(real_stack, tmp_path))
     await tenant.remove()
+
+
+async def test_undo_finishes_after_the_planes_cloud_was_renamed(real_stack, tmp_path):
+    here, served, shell = real_stack.stack, Plane(unique("mine"), "my-cloud"), Shell(real_stack, tmp_path)
+    tenant = Tenant(real_stack, unique("tenant"), plane=served)
+    async with administrator(real_stack) as admin, real_stack.served_namespace(served):
+        init = f"c5c3-orders plane init {served.name} -n my-cloud --os-cloud mine --assign team-a=member"
+        await shell.run(f"OS_CLIENT_CONFIG_FILE={saved(tmp_path, mine=admin.cloud())} {init} | kubectl apply -f -")
+        await tenant.ready()
+        await shell.run("c5c3-orders revoke team-a --yes")
+
+        renamed = {"spec": {"korc": {"adminCredential": {"cloudCredentialsRef": {"cloudName": "root"}}}}}
+        await kube.patch(here, "management", PLANES, served.namespace, served.name, renamed)
+        await shell.run(f"kubectl -n my-cloud wait --for=condition=Ready --timeout=90s controlplane/{served.name}")
+        await shell.run("c5c3-orders revoke team-a --yes --undo")
+        assert all([await tenant.user.logs_in(), await tenant.credential.logs_in()])
+        await tenant.remove()
+
+
+async def test_order_whose_deletion_is_held_does_not_keep_reporting_the_lockout(real_stack, tenants, tmp_path):
+    tenant, shell = tenants(), Shell(real_stack, tmp_path)
+    await tenant.ready(tenant.user, tenant.project, tenant.role)
+    await shell.run("c5c3-orders revoke team-a --yes")
+    await tenant.user.delete()
+    await tenant.user.reads("UserReady", "ReferencedByRoleAssignments")
+    delivery = condition(await tenant.user.live(), "DeliveryReady")
+    await tenant.remove()
+    await shell.run("c5c3-orders revoke team-a --yes --undo")
+    assert delivery["reason"] == "Deleting"
 
 
 async def _ends_and_comes_back(tenant, shell):

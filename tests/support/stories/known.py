@@ -187,6 +187,32 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
         the plane's cloud gets another name
         """,
     ),
+    "an undo after the plane's cloud was renamed": (
+        EditedPlane,
+        V2_6,
+        """
+        the namespace is revoked; a minute passes
+        the plane's cloud gets another name
+        """,
+    ),
+    "a held deletion that outlasts a revocation": (
+        Tenants,
+        V2_6,
+        """
+        the namespace is revoked; 10 s pass
+        the user is deleted
+        """,
+    ),
+    "an order that is created at the end of a long revocation": (
+        Databases,
+        V2_6,
+        """
+        the order 'two' is placed; a minute passes
+        the client certificate is lost for 3000 seconds
+        the namespace is revoked; 10 minutes pass
+        the order 'one' is placed
+        """,
+    ),
     "a project that came after the probe": (
         Projects,
         V2_6,
