@@ -69,6 +69,8 @@ async def test_revoke_and_undo_work_with_a_restricted_admin_credential(real_stac
 async def test_undo_finishes_after_the_planes_cloud_was_renamed(real_stack, tmp_path):
     here, served, shell = real_stack.stack, Plane(unique("mine"), "my-cloud"), Shell(real_stack, tmp_path)
     tenant = Tenant(real_stack, unique("tenant"), plane=served)
+    for order in (tenant.user, tenant.credential):
+        order.spec["secret"] = {"cloudName": "admin"}  # or the delivered entry is renamed too
     async with administrator(real_stack) as admin, real_stack.served_namespace(served):
         init = f"c5c3-orders plane init {served.name} -n my-cloud --os-cloud mine --assign team-a=member"
         await shell.run(f"OS_CLIENT_CONFIG_FILE={saved(tmp_path, mine=admin.cloud())} {init} | kubectl apply -f -")
