@@ -20,10 +20,10 @@ from workflows.declaration.kind import Registry
 from workflows.declaration.steps import RELEASE_CLAIMS, Delete, Stage
 from workflows.reconcile import gates
 from workflows.reconcile.concurrency import side_by_side
-from workflows.reconcile.conditions import DELETING, false_types
+from workflows.reconcile.conditions import false_types
 from workflows.reconcile.observed import Key
 from workflows.reconcile.payloads import Remains
-from workflows.reconcile.verdict import Verdict, not_ready
+from workflows.reconcile.verdict import DELETING, Verdict, not_ready
 
 _log = logging.getLogger(__name__)
 

@@ -16,7 +16,6 @@ READY = "Ready"
 ALL_READY = "AllReady"
 NOT_ALL_READY = "NotAllReady"
 PAUSED = "Paused"
-DELETING = "Deleting"
 
 
 def ready(types: Sequence[str], verdicts: Mapping[str, bool], note: str, reason: str = NOT_ALL_READY) -> Verdict:

@@ -21,6 +21,8 @@ from pydantic import Field
 
 from workflows.api.meta import Model
 
+DELETING = "Deleting"
+"""The reason that replaces the cause of a False condition once the order is deleted."""
 MESSAGE_LIMIT = 32768
 """Bytes a condition's message may have (metav1.Condition)."""
 _CUT = " […truncated]"

@@ -14,6 +14,7 @@ from workflows.reconcile import conditions, payloads
 from workflows.reconcile.naming import shortened
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.times import rfc3339
+from workflows.reconcile.verdict import DELETING
 from workflows.run import search
 from workflows.run.schedule import NextWait, Result
 
@@ -29,7 +30,7 @@ def unready_reason(result: Result) -> str:
     """Returns the search attribute `OrderReason` of an order that is not Ready."""
     if result.unmet:
         return result.unmet[0].reason
-    return conditions.DELETING if result.tearing_down else conditions.NOT_ALL_READY
+    return DELETING if result.tearing_down else conditions.NOT_ALL_READY
 
 
 def waiting_for(result: Result) -> str:

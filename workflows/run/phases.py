@@ -16,9 +16,9 @@ with workflow.unsafe.imports_passed_through():
     from workflows.declaration.sequence import run_steps
     from workflows.declaration.steps import Step
     from workflows.reconcile import payloads
-    from workflows.reconcile.conditions import DELETING, false_types
+    from workflows.reconcile.conditions import false_types
     from workflows.reconcile.inspecting import Inspected, Inspecting
-    from workflows.reconcile.verdict import Outcome, Verdict, not_ready
+    from workflows.reconcile.verdict import DELETING, Outcome, Verdict, not_ready
     from workflows.run import patches
     from workflows.run.failures import Finished, StepFailed
 

@@ -26,7 +26,7 @@ from workflows.keystone.child import PROBING
 from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, SECRET_IN_USE
 from workflows.logins.delivery import NOT_PUBLISHED
 from workflows.reconcile import conditions, gates, payloads
-from workflows.reconcile.conditions import DELETING
+from workflows.reconcile.verdict import DELETING
 from workflows.registry import with_planes
 
 REGISTRY = with_planes(())

@@ -18,8 +18,9 @@ from worker.cli.orders import Order, age
 from worker.cli.reach import Reach
 from worker.cli.show import Row, styled
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.reconcile.conditions import DELETING, NOT_ALL_READY, READY
+from workflows.reconcile.conditions import NOT_ALL_READY, READY
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.verdict import DELETING
 
 _WIDE = 120
 """From this width on, a child's message stands on the line of its name."""
