@@ -213,6 +213,14 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
         the order 'one' is placed
         """,
     ),
+    "a grant that is checked in Keystone because its Lease was missing": (
+        Groups,
+        V2_6,
+        """
+        every order is resynced
+        the Leases of the grants are missing, as after an upgrade
+        """,
+    ),
     "a project that came after the probe": (
         Projects,
         V2_6,

@@ -69,7 +69,9 @@ class Resyncs:
 
 
 def _finding(child: Object) -> str | None:
-    return (child["metadata"].get("annotations") or {}).get(FINDING)
+    """A doubt is no finding: it only makes the order ask Keystone, and no status shows it."""
+    recorded = (child["metadata"].get("annotations") or {}).get(FINDING)
+    return None if recorded == "in doubt" else recorded
 
 
 def _described(child: Object) -> str:
