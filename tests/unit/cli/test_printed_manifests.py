@@ -86,6 +86,13 @@ def test_team_has_a_retained_project_a_user_with_its_role_and_a_credential():
     assert ({each["metadata"]["namespace"] for each in objects.values()}, warnings) == ({"books"}, "")
 
 
+@pytest.mark.parametrize(("given", "policy"), [("Delete", "Delete"), ("delete", "Delete"), ("Retain", "Retain")])
+def test_deletion_policy_changes_only_the_teams_project(given, policy):
+    expected, _ = printed(TEAM)
+    expected["KeystoneProject/books"]["spec"]["deletionPolicy"] = policy
+    assert printed(f"{TEAM} --deletion-policy {given}") == (expected, "")
+
+
 def test_team_on_an_existing_project_keeps_keystones_names_and_gives_groups_the_roles():
     more = "--existing --project 'No' --project-domain 1e3 --role _member_,Reader --group 'Web Devs@corp'"
     objects, _ = printed(f"{TEAM} {more}")
@@ -115,6 +122,8 @@ def test_team_on_an_existing_project_keeps_keystones_names_and_gives_groups_the_
         (f"{TEAM} --project-domain corp", "--existing"),
         (f"{TEAM} --existing --description x", "--description"),
         (f"{TEAM} --project {'p' * 65}", "--project"),
+        (f"{TEAM} --existing --deletion-policy Delete", "always stays"),
+        (f"{TEAM} --deletion-policy Keep", "--deletion-policy"),
         (f"{TEAM} --role a_b --role a.b", "--role"),
         (f"new team {'b' * 55} --plane my-cloud/mine", "shorter NAME"),
     ],

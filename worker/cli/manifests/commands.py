@@ -159,6 +159,12 @@ def new() -> None:
         *_PLANE_AND_NAMESPACE,
         Option(["--project"], type=_keystone_name, metavar="NAME", help="Its name in Keystone. Default: NAME."),
         Option(["--description"], metavar="TEXT", help="The description of a new project."),
+        Option(
+            ["--deletion-policy"],
+            type=click.Choice(["Retain", "Delete"], case_sensitive=False),
+            metavar="Retain|Delete",
+            help="Whether a new project stays when its order is deleted. Default: Retain.",
+        ),
         Option(["--existing"], is_flag=True, help="Use a project that Keystone has already."),
         Option(
             ["--project-domain", "domain"],
@@ -177,10 +183,18 @@ def new() -> None:
         *verbs.CLUSTER,
     ],
 )
-def _team(project: str | None, description: str | None, existing: bool, domain: str | None, **given: Any) -> None:
+def _team(
+    project: str | None,
+    description: str | None,
+    deletion_policy: str | None,
+    existing: bool,
+    domain: str | None,
+    **given: Any,
+) -> None:
     """Print a project, a user, its role and an application credential.
 
-    A new project is retained: it stays in Keystone when its order is deleted. Nothing is written.
+    By default a new project stays in Keystone when its order is deleted, and a later order of that name collides with
+    it. For a trial, use --deletion-policy Delete. Nothing is written.
 
     \b
     c5c3-orders new team books --plane my-cloud/mine | kubectl apply -f -
@@ -189,6 +203,10 @@ def _team(project: str | None, description: str | None, existing: bool, domain: 
         raise click.UsageError("--project-domain needs --existing. A new project is made in the plane's domain.")
     if description and existing:
         raise click.UsageError("--description excludes --existing, because an existing project is never changed.")
+    if deletion_policy == "Delete" and existing:
+        raise click.UsageError(
+            "--deletion-policy Delete excludes --existing, because an existing project always stays."
+        )
     if len(description or "") > _LONGEST_DESCRIPTION:
         raise click.UsageError(f"--description has more than {_LONGEST_DESCRIPTION} characters.")
     fields = {
@@ -196,7 +214,7 @@ def _team(project: str | None, description: str | None, existing: bool, domain: 
         "description": description,
         "existing": existing,
         "domainName": domain,
-        "deletionPolicy": None if existing else "Retain",
+        "deletionPolicy": None if existing else deletion_policy or "Retain",
     }
     given["namespace"] = given["namespace"] or given["name"]
     given["roles"] = roles_of(given["roles"])
