@@ -1,4 +1,4 @@
-"""Warns at the start of `run` if its settings leave orders unserved, and names the option that helps."""
+"""Warns at the start of `run` if its settings or the cluster leave orders unserved, and names the remedy."""
 
 from __future__ import annotations
 
@@ -8,8 +8,9 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.orders import conditions_of
 from worker.settings import WorkerSettings
-from workflows.api.kinds import CONTROL_PLANE, STORE_KINDS
+from workflows.api.kinds import CONTROL_PLANE, KORC_ROLE_ASSIGNMENT, STORE_KINDS
 from workflows.controlplane.rivals import is_servable
+from workflows.keystone import binding
 
 
 async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
@@ -22,6 +23,9 @@ async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
                 "no user or application credential can be delivered, because their backup needs OpenBao and the cluster"
                 " has no secret store. Add --no-backup (in the chart: backup.enabled=false), or prepare OpenBao"
             )
+    with suppress(ClusterError):
+        if await cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
+            found.append(f"{binding.NO_LOGINS}. Install {binding.NEEDED_KORC}")
     return found
 
 

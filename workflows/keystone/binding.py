@@ -12,6 +12,8 @@ from workflows.reconcile.decision import Act, write
 from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.ownership import Marks
 
+NO_LOGINS = "no ordered login can work in a project, because K-ORC lacks RoleAssignment and so cannot grant roles"
+NEEDED_KORC = "K-ORC v3.0-pre1 or newer"
 UNSERVED = (
     f"cannot be bound: the management cluster does not serve RoleAssignment ({KORC_GROUP}/v1alpha1). Install a K-ORC"
     " that has it, with its CustomResourceDefinition"

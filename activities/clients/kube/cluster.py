@@ -81,6 +81,14 @@ class Cluster:
         answer = await self._request("GET", kind, None, path=f"/openapi/v3/apis/{kind.api_version}")
         return dict(answer["components"]["schemas"])
 
+    async def group_lacks(self, kind: Kind) -> bool:
+        """True if discovery has the kind's API group without the kind. Unlike a list, this needs no rights."""
+        try:
+            answer = await self._request("GET", kind, None, path=f"/apis/{kind.api_version}")
+        except NotServed:
+            return False
+        return all(resource["name"] != kind.plural for resource in answer["resources"])
+
     async def why_unusable(self) -> str:
         """Returns why requests to this cluster fail, or an empty string if they work.
 

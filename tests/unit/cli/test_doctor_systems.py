@@ -5,8 +5,11 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from rich.console import Console
 
 from worker.cli.doctor import leftovers, systems
+from worker.cli.doctor.check import Diagnosis
+from worker.cli.doctor.doctor import print_report
 from worker.cli.orders import order_of
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
@@ -41,6 +44,22 @@ def test_missing_operator_is_a_failure_only_for_an_order_that_its_plane_admits(k
     assert not fails(order(kind), plane(KEYSTONE_ONLY))
     assert not fails(order(kind, "unassigned"), offering)
     assert not fails(order(kind))
+
+
+def test_korc_without_roles_has_its_own_warning_and_the_unneeded_systems_share_one(capsys):
+    diagnosis = Diagnosis(healthy=True, checks=systems.checks(systems.OPTIONAL - {kinds.KORC_KEYSTONE_GROUP}, []))
+    print_report(Console(width=200), diagnosis)
+    roles, remedy, optional, _, counts = capsys.readouterr().out.splitlines()
+    assert "no ordered login can work" in roles
+    assert "v3.0-pre1" in remedy
+    assert "no order needs: External Secrets, cert-manager, mariadb-operator, RabbitMQ" in optional
+    assert counts.startswith("0 fail, 2 warn")
+
+    print_report(Console(width=200), diagnosis, everything=True)
+    assert "0 fail, 5 warn" in capsys.readouterr().out
+    assert [list(check) for check in diagnosis.model_dump()["checks"]] == [
+        ["area", "state", "text", "remedy", "skipped"]
+    ] * 5
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable
 from enum import Enum
 
+from pydantic import Field
+
 from worker.cli.reach import cause, forbidden
 from workflows.api.meta import Model
 
@@ -22,7 +24,8 @@ class CheckState(Enum):
 class Check(Model):
     """One line of the report. `remedy` is empty if no action is needed, or if `text` includes it.
 
-    skipped  the check was not possible, and that is no fault
+    skipped   the check was not possible, and that is no fault
+    unneeded  names a missing system that no order needs. The text report has one line for all of them
     """
 
     area: str
@@ -30,6 +33,7 @@ class Check(Model):
     text: str
     remedy: str = ""
     skipped: bool = False
+    unneeded: str = Field("", exclude=True)
 
 
 class Diagnosis(Model):

@@ -25,6 +25,7 @@ from worker.cli.doctor import (
     planes,
     ready_orders,
     rights,
+    systems,
     targets,
     temporal,
     tenants,
@@ -179,14 +180,15 @@ def _unread(listed: Listed) -> list[Check]:
 
 def print_report(out: Console, diagnosis: Diagnosis, *, everything: bool = False) -> None:
     """Prints failures, warnings and skipped checks, and then the number of passed checks in each area."""
-    worst_first = sorted(diagnosis.checks, key=lambda check: _RESULTS.index(_result(check)))
+    checks = diagnosis.checks if everything else systems.join_unneeded(diagnosis.checks)
+    worst_first = sorted(checks, key=lambda check: _RESULTS.index(_result(check)))
     if rows := [_row(check) for check in worst_first if everything or _result(check) != "ok"]:
         show.table(out, rows)
         out.print()
-    passed = Counter(check.area for check in diagnosis.checks if _result(check) == "ok")
+    passed = Counter(check.area for check in checks if _result(check) == "ok")
     if passed and not everything:
         show.paragraph(out, "ok: " + ", ".join(f"{area} ({number})" for area, number in passed.items()))
-    counts = Counter(map(_result, diagnosis.checks))
+    counts = Counter(map(_result, checks))
     hint = "" if everything else "; -o wide shows every check"
     show.paragraph(out, ", ".join(f"{counts[result]} {result}" for result in _RESULTS) + hint)
 

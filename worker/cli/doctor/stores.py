@@ -39,7 +39,7 @@ async def checks(management: Cluster, planes: list[ControlPlane], orders: Sequen
     with_store = [plane for plane in planes if await _has_store(management, plane)]
     if not with_store:
         fact = "no plane has a secret store for OpenBao"
-        return [systems.absence(AREA, fact, systems.STORE_DISABLES, needing, _NO_STORE)]
+        return [systems.absence(AREA, fact, systems.STORE_DISABLES, needing, _NO_STORE, "a secret store for OpenBao")]
     stores = [check for plane in planes for check in await _stores(management, plane, needing)]
     return [*stores, *await _openbao(management, with_store)]
 

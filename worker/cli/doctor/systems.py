@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
-from worker.cli.doctor.check import Check, fail, warn
+from worker.cli.doctor.check import Check, CheckState, fail, warn
 from worker.cli.doctor.waits import is_frozen
 from worker.cli.names import some
 from worker.cli.orders import Order
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
+from workflows.keystone import binding
 from workflows.reconcile import settings
 
 AREA = "management"
@@ -85,7 +86,7 @@ SYSTEMS = (
         (kinds.KORC_ROLE_ASSIGNMENT,),
         "KeystoneRoleAssignment, KeystoneApplicationCredential, and KeystoneService with roles",
         _needs_roles,
-        "install a K-ORC that is newer than 2.6.0",
+        f"install {binding.NEEDED_KORC}",
     ),
     OptionalSystem(
         "K-ORC's Group",
@@ -122,20 +123,36 @@ def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
     results = []
     for system in SYSTEMS:
         missing = [kind for kind in system.resources if kind in unserved]
-        if len(missing) == len(system.resources):
-            state = "is not installed"
+        if not missing:
+            continue
+        needing = list(filter(system.needed_by, orders))
+        if missing == [kinds.KORC_ROLE_ASSIGNMENT] and not needing:  # the first team will need it
+            results.append(warn(AREA, binding.NO_LOGINS, system.remedy))
+        elif len(missing) == len(system.resources):
+            fact = f"{system.name} is not installed"
+            results.append(absence(AREA, fact, system.disables, needing, system.remedy, system.name))
         else:
-            state = f"does not serve {', '.join(f'{kind.kind} ({kind.api_version})' for kind in missing)}"
-        if missing:
-            needing = list(filter(system.needed_by, orders))
-            results.append(absence(AREA, f"{system.name} {state}", system.disables, needing, system.remedy))
+            names = ", ".join(f"{kind.kind} ({kind.api_version})" for kind in missing)
+            fact = f"{system.name} does not serve {names}"
+            results.append(absence(AREA, fact, system.disables, needing, system.remedy))
     return results
 
 
-def absence(area: str, fact: str, disables: str, needing: Sequence[Order], remedy: str) -> Check:
-    """Returns the result for a missing system: a failure if some orders are `needing` it, and otherwise a warning."""
+def absence(area: str, fact: str, disables: str, needing: Sequence[Order], remedy: str, system: str = "") -> Check:
+    """Returns the result for a missing system: a failure if some orders are `needing` it, and otherwise a warning.
+
+    system  its name, if all of it is missing
+    """
     text = f"{fact}, which disables {disables}"
     if not needing:
-        return warn(area, f"{text}; no order needs it")
+        return Check(area=area, state=CheckState.WARN, text=f"{text}; no order needs it", unneeded=system)
     names = some([order.ref.workflow_id for order in needing], 1)
     return fail(area, f"{text}; it is needed by {names}", remedy)
+
+
+def join_unneeded(results: Sequence[Check]) -> list[Check]:
+    """Replaces the warnings about systems that no order needs by one warning."""
+    joined = [check for check in results if not check.unneeded]
+    if names := [check.unneeded for check in results if check.unneeded]:
+        joined.append(warn(AREA, f"optional systems that are missing, and that no order needs: {', '.join(names)}"))
+    return joined

@@ -17,7 +17,8 @@ from worker.cli.explain.remedies import Remedy, remedy
 from worker.cli.manifests.team import orders_of
 from worker.cli.orders import Order
 from worker.cli.reach import Reach
-from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL
+from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
+from workflows.keystone import binding
 from workflows.reconcile import gates
 from workflows.reconcile.order import OrderRef
 
@@ -71,6 +72,7 @@ class Team:
                         return
                     if refused := next(filter(_is_refused, unready), None):
                         raise NotDone(_cause(refused), more=_advice(refused))
+                    await self._check_korc(unready)
                     wait.blame(unready[0])
 
     async def delete(self, seconds: float) -> None:
@@ -86,6 +88,12 @@ class Team:
                     for order in reversed(existing):
                         if not order.deleting:
                             await self._cluster.delete(self._kinds[order.kind], order.namespace, order.name, order.uid)
+
+    async def _check_korc(self, unready: Sequence[Order]) -> None:
+        """Raises NotDone if K-ORC cannot grant roles. The reason alone is no proof, because an outage has it too."""
+        has_failed = any(order.reason == "RoleAssignmentError" for order in unready)
+        if has_failed and await self._cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
+            raise NotDone(binding.NO_LOGINS, more=[f"Install {binding.NEEDED_KORC}."])
 
     async def _create(self, manifest: Object) -> None:
         ref = OrderRef(kind=manifest["kind"], cluster="", **manifest["metadata"])
