@@ -1,7 +1,7 @@
 """Kubernetes' controllers without which objects do not behave: garbage collector, namespaces, ServiceAccounts.
 
 One kube-controller-manager for each cluster runs these three and aggregates ClusterRoles. Where it has to be built, a
-small program of ours takes its place (`programs/kubernetes/controllers`), which does not aggregate.
+small program of ours takes its place (`programs/kubernetes/controllers`).
 """
 
 from __future__ import annotations

@@ -10,7 +10,6 @@ from tests.support.command_line import closed_port
 from tests.support.stack.stage import Object, Stage, unique, until
 
 _RBAC = "rbac.authorization.k8s.io"
-_ROLES = f"clusterroles.{_RBAC}"
 
 
 @asynccontextmanager
@@ -24,7 +23,7 @@ async def editor(
     here, name = stage.stack, unique("editor")
     login = kube.kubeconfig(here, cluster, name)
     pki.client_kubeconfig(here, cluster, name, login)
-    roles = await _edit(stage, cluster)
+    roles = ["edit"]
     if services:
         roles.append("c5c3-orders-services-edit")
     bindings = [_binding(name, namespace, role) for namespace in namespaces for role in roles]
@@ -38,18 +37,6 @@ async def editor(
         for each in bindings:
             meta = each["metadata"]
             await stage.delete(cluster, f"rolebindings.{_RBAC}", meta["namespace"], meta["name"])
-
-
-async def _edit(stage: Stage, cluster: str) -> list[str]:
-    """`edit`, or its parts on a stack whose controllers were built from source and aggregate no roles."""
-    role = await kube.get(stage.stack, cluster, _ROLES, None, "edit")
-    if role and role.get("rules"):
-        return ["edit"]
-    return [
-        each["metadata"]["name"]
-        for part in ("view", "edit")
-        for each in await kube.items(stage.stack, cluster, _ROLES, None, f"{_RBAC}/aggregate-to-{part}=true")
-    ]
 
 
 def _binding(user: str, namespace: str, role: str) -> Object:
