@@ -13,9 +13,10 @@ RUN apt-get update && apt-get install -y --no-install-recommends python3-venv
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
 # pip and hatchling have an environment of their own, because nothing is installed at run time.
 RUN python3 -m venv /tools && python3 -m venv --without-pip /opt/c5c3
-COPY deploy/image/build.lock deploy/image/requirements.lock /locks/
+COPY deploy/image/build.lock deploy/image/requirements.lock deploy/image/unlocked.txt /locks/
 RUN /tools/bin/pip install --require-hashes --only-binary=:all: -r /locks/build.lock
-RUN /tools/bin/pip --python /opt/c5c3/bin/python install --require-hashes --only-binary=:all: -r /locks/requirements.lock
+RUN /tools/bin/pip --python /opt/c5c3/bin/python install --no-deps --require-hashes --only-binary=:all: -r /locks/requirements.lock
+RUN /tools/bin/pip --python /opt/c5c3/bin/python install --no-deps --only-binary=:all: -r /locks/unlocked.txt
 # pbr requires setuptools, but needs it only for building packages.
 RUN /tools/bin/pip --python /opt/c5c3/bin/python uninstall --yes setuptools
 COPY . /source

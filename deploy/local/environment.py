@@ -15,21 +15,37 @@ import sys
 from pathlib import Path
 
 UV = Path(__file__).parent / "uv.txt"
+UNLOCKED = Path(__file__).parents[1] / "image" / "unlocked.txt"
 REMEDY = "check the network, or set PIP_INDEX_URL to a package index that this machine reaches"
 INTERRUPTED = "interrupted; run this again: it goes on from here"
 FULL_DISK = re.compile("no space left|disk quota exceeded", re.IGNORECASE)
 
 
 def install(lock: Path, *, python: Path | str = sys.executable, target: Path | None = None) -> None:
-    """Installs exactly the pinned packages, checking hashes. Raises OSError with a remedy."""
-    locked = ["--no-deps", "--require-hashes", "--requirement", str(lock)]
+    """Installs the pinned packages, checking hashes. An environment also gets the newest trust store.
+
+    Raises OSError with a remedy.
+    """
+    locked = ("--require-hashes", "--requirement", str(lock))
     if target:
-        locked += ["--target", str(target)]
-    if (uv := _uv()) and _run(uv, "pip", "install", "--python", str(python), *_index(), *locked) is None:
+        _install(lock.name, python, *locked, "--target", str(target))
         return
-    if error := _run(*_pip(python), "--no-compile", *locked):
+    _install(lock.name, python, *locked)
+    _install(UNLOCKED.name, python, "--upgrade", "--only-binary=:all:", "--requirement", str(UNLOCKED))
+
+
+def install_project(folder: Path) -> None:
+    """Builds and installs a project, even if its version is installed already. Raises OSError with a remedy."""
+    _install(str(folder), sys.executable, "--force-reinstall", str(folder))
+
+
+def _install(name: str, python: Path | str, *arguments: str) -> None:
+    arguments = ("--no-deps", *arguments)
+    if (uv := _uv()) and _run(uv, "pip", "install", "--python", str(python), *_index(), *arguments) is None:
+        return
+    if error := _run(*_pip(python), "--no-compile", *arguments):
         remedy = "free some space" if FULL_DISK.search(error) else REMEDY
-        raise OSError(f"{lock.name} cannot be installed: {error}; {remedy}, and run this again: it goes on from here")
+        raise OSError(f"{name} cannot be installed: {error}; {remedy}, and run this again: it goes on from here")
 
 
 def write_command(folder: Path) -> None:
@@ -80,6 +96,7 @@ def _run(*argv: str) -> str | None:
 
 
 if __name__ == "__main__":
+    print(f"Installing the Python packages into {sys.prefix}.", flush=True)
     try:
         install(Path(sys.argv[1]))
         write_command(Path(sys.executable).parent)

@@ -39,7 +39,15 @@ def test_image_lock_has_exactly_the_products_dependencies_at_the_tested_versions
         wanted.add(name)
         needs = [Requirement(each) for each in importlib.metadata.requires(one.name) or ()]
         asked += [(need, extra) for need in needs for extra in ("", *one.extras)]
-    assert wanted == {name.lower().replace("_", "-").replace(".", "-") for name in locked}
+    assert wanted - {"certifi"} == {name.lower().replace("_", "-").replace(".", "-") for name in locked}
+
+
+def test_trust_store_is_installed_beside_the_locks_and_pinned_by_none() -> None:
+    locks = [ROOT / "requirements.lock", *ROOT.glob("deploy/*/*.lock")]
+    assert [lock for lock in locks if "certifi" in pins(lock)] == []
+    locked, unlocked = [line for line in DOCKERFILE if "/opt/c5c3/bin/python install" in line and " -r " in line]
+    assert "--no-deps" in locked, "pip would refuse the dependency without a hash"
+    assert unlocked.endswith("--no-deps --only-binary=:all: -r /locks/unlocked.txt")
 
 
 def test_wheel_is_built_with_the_tested_hatchling() -> None:
