@@ -1,20 +1,27 @@
 # Few verbs; each is one line that calls Python. `make demo` and `make test` set up everything they need.
 PYTHON ?= $(shell python3 -m deploy.local.interpreter || echo python3)
 INSTANCE ?= demo
+PREFIX = ~/.local
+DESTINATION = $(patsubst ~%,$(HOME)%,$(PREFIX))
 RUN = .venv/bin/python
 # Only make's command line sets these two, so that a variable of the environment cannot shorten a run.
 PHASES =
 KEEP_GOING = 0
 SELECTION = $(PHASES) $(if $(filter-out 0,$(KEEP_GOING)),--keep-going)
 $(if $(and $(PHASES),$(ARGS)),$(error give either PHASES or ARGS))
-COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders
+COMPILE = uv pip compile --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders --no-emit-package certifi
+NEW_VENV = $(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "Python 3.11 or newer is needed: set PYTHON=python3.11")' && $(PYTHON) -m deploy.local.bootstrap
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-all test-rest test-pods check docs dist lock prove history bench scale chaos up down status logs clean
+.PHONY: demo install test test-all test-rest test-pods test-fresh check docs dist lock prove history bench scale chaos up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
+
+install:                          ## the command line, in PREFIX/bin; its packages are in PREFIX/lib/c5c3-orders
+	@$(NEW_VENV) "$(DESTINATION)/lib/c5c3-orders"
+	@"$(DESTINATION)/lib/c5c3-orders/bin/python" -m deploy.install "$(DESTINATION)/bin"
 
 test: .venv/ready                 ## checks, tests without a cluster, every kind's life on the stack; or pytest with ARGS
 	$(if $(ARGS),$(RUN) -m pytest -m "not prove" $(ARGS),$(RUN) -m tests.run quick $(SELECTION))
@@ -27,6 +34,9 @@ test-rest: history .venv/ready    ## admission, Temporal, packaging, life cycles
 
 test-pods: .venv/ready            ## builds the image, and installs the chart on a real kubelet; needs root
 	$(RUN) -m tests.pods $(ARGS)
+
+test-fresh: .venv/ready           ## the README's commands, as a new user of a minimal Debian 13; needs root
+	$(RUN) -m tests.fresh $(ARGS)
 
 check: .venv/ready                ## seconds, no stack: lint, types, import contracts, pure tests
 	$(RUN) -m tests.run check
@@ -78,8 +88,7 @@ clean:                            ## forgets the instance and the virtual enviro
 # The interpreter is a link. If an update has removed its target, the environment is made again.
 $(RUN):
 
-.venv/ready: requirements.lock $(RUN)
-	$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "Python 3.11 or newer is needed: set PYTHON=python3.11")'
-	test -x .venv/bin/pip && test -x $(RUN) || $(PYTHON) -m venv --clear .venv
-	$(RUN) -m deploy.local.environment requirements.lock
-	touch $@
+.venv/ready: requirements.lock deploy/image/unlocked.txt $(RUN)
+	@$(NEW_VENV) .venv
+	@$(RUN) -m deploy.local.environment requirements.lock
+	@touch $@

@@ -23,7 +23,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from deploy.local import stack
+from deploy.local import preflight, stack
 from deploy.local.files import alone
 from deploy.local.part import PartError
 from deploy.local.processes import GO_RUNTIME
@@ -198,6 +198,12 @@ async def run_checks() -> Results:
     return results
 
 
+async def check_machine() -> Results:
+    with shown() as progress:
+        await preflight.run(progress)
+    return Results()
+
+
 async def provide_programs() -> Results:
     await clear_earlier_runs()
     with shown() as progress:
@@ -209,9 +215,12 @@ async def provide_programs() -> Results:
 async def run_phases(phases: Sequence[Phase], *, checks: bool, keep_going: bool) -> Results:
     """Prints the time of each phase when it ends, and all times once more at the end."""
     work: dict[str, Callable[[], Awaitable[Results]]] = {}
+    needs_stack = any(phase.clusters for phase in phases)
+    if needs_stack:
+        work["preflight"] = check_machine
     if checks:
         work["checks"] = run_checks
-    if any(phase.clusters for phase in phases):
+    if needs_stack:
         work["programs"] = provide_programs
     for phase in phases:
         work[phase.name] = partial(run_phase, phase, keep_going=keep_going)

@@ -16,6 +16,7 @@ $C5C3_STACK_HOME or ~/.cache/c5c3-orders. To use existing services instead of st
 
 C5C3_STACK_TEMPORAL_SINCE=1.32 gives a new instance at least that version of Temporal's server.
 C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS name another K-ORC's program, and a file or folder with its CRDs.
+The instance keeps that K-ORC until `down --forget`.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ import shlex
 import sys
 import time
 
-from deploy.local import processes, stack
+from deploy.local import preflight, processes, stack
 from deploy.local.part import PartError, Stack
 from deploy.local.show import shown
 
@@ -35,6 +36,8 @@ from deploy.local.show import shown
 async def _up(instance: str, parts: list[str] | None) -> Stack:
     began = time.monotonic()
     with shown() as progress:
+        if parts is None:
+            await preflight.run(progress, stack.open_stack(instance))
         found = await stack.up(instance, parts, progress)
         progress.note(f"the core is up after {time.monotonic() - began:.1f} s")
         await stack.later(instance)

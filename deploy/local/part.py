@@ -58,6 +58,10 @@ class Part:
     # Started only when it is named: `up` of everything leaves it out.
     asked_for: bool = False
 
+    def why_skipped(self, stack: Stack) -> str:
+        """Returns the reason if this instance does without the part. Its dependents start all the same."""
+        return ""
+
     async def prepare(self, stack: Stack) -> None:
         """Builds, downloads, initialises data. Runs before `needs` are up. May take minutes the first time."""
 
@@ -94,13 +98,13 @@ def home() -> Path:
     return Path(os.environ.get("C5C3_STACK_HOME") or cache / "c5c3-orders").expanduser().absolute()
 
 
-def full_disk(home: Path, needed: int) -> str:
+def full_disk(home: Path, needed: int, settings: str = "C5C3_STACK_HOME") -> str:
     """The message for a disk with fewer free bytes than needed, otherwise empty."""
     if (free := shutil.disk_usage(home).free) >= needed:
         return ""
     return (
         f"only {free >> 20} MB are free under {home}, and {needed >> 20} are needed;"
-        " free some space, or set C5C3_STACK_HOME to a folder with more, and run this again"
+        f" free some space, or point {settings} at a disk with more, and run this again"
     )
 
 

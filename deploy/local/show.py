@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-FINISHED = {"ready": "green", "stopped": "dim", "failed": "red"}
+FINISHED = {"ready": "green", "fetched": "green", "skipped": "yellow", "stopped": "dim", "failed": "red"}
 """The final states of a part, and their colours."""
 QUIET_SECONDS = 30
 

@@ -13,26 +13,28 @@ import re
 import shutil
 import sysconfig
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
 from weakref import WeakKeyDictionary
 
 import psutil
 
 from deploy.local import ports, processes
 from deploy.local.files import alone
-from deploy.local.part import NotRun, Part, PartError, Stack, _saying, full_disk
+from deploy.local.part import NotRun, Part, PartError, Stack, _saying, external, full_disk
 from deploy.local.part import home as home
-from deploy.local.parts import registry
+from deploy.local.parts import is_left_out, registry
 from deploy.local.provide import programs
-from deploy.local.provide.given_korc import given_korc
+from deploy.local.provide.given_korc import given_korc, remember
 
 DEFAULT = "demo"
 # How long a process of an earlier run may fail to answer before it is replaced.
 ADOPTION = 30.0
 # With less free space, a failed part has probably found the disk full. etcd alone reserves 128 MB.
 LOW_DISK = 256 * 1024**2
-# Called with (part, state, detail): waiting, preparing, starting, bootstrapping, ready, failed.
+# Called with (part, state, detail): waiting, preparing, fetched, starting, bootstrapping, ready, skipped, failed.
 Progress = Callable[[str, str, str], None]
 # The background tasks of `up`, by event loop and instance.
 _later: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, asyncio.Task[None]]] = WeakKeyDictionary()
@@ -56,15 +58,18 @@ def open_stack(instance: str = DEFAULT) -> Stack:
         raise PartError(f"{instance!r} is no name for an instance: use small letters, digits and dashes, at most 32")
     base = home()
     folder = base / "instances" / instance
-    try:
-        (folder / "run").mkdir(parents=True, exist_ok=True)
-        folder.chmod(0o700)
-    except OSError as error:
-        raise PartError(
-            f"{folder} cannot be made ({error.strerror}): set C5C3_STACK_HOME to a folder of yours"
-        ) from None
+    make_folder(folder / "run")
+    folder.chmod(0o700)
     names = [name for part in registry() for name in part.port_names]
     return Stack(instance, base, folder, ports.choose(folder, names))
+
+
+def make_folder(folder: Path) -> None:
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        remedy = "set C5C3_STACK_HOME to a folder of yours"
+        raise PartError(f"{folder} cannot be made ({error.strerror}): {remedy}") from None
 
 
 def existing(instance: str = DEFAULT) -> Stack:
@@ -112,6 +117,7 @@ async def up(
 ) -> Stack:
     """Starts the parts and returns when the core and `also` are up. `later` waits for the rest."""
     stack = open_stack(instance)
+    remember(stack)
     wanted = chosen(parts)
     soon = core(wanted) if parts is None else {part.name for part in wanted}
     soon = {part.name for part in chosen([*soon, *also])}
@@ -132,20 +138,33 @@ async def up(
     return stack
 
 
-async def provide_programs(progress: Progress = _silent) -> None:
-    """Fetches or builds every missing program of the stack without starting it."""
+def missing_programs(stack: Stack | None = None) -> list[str]:
+    """Returns the Go programs that the stack needs, and that the home lacks."""
+    unneeded = set(filter(is_left_out, programs.OF_THE_STACK))
+    if given_korc(stack):
+        unneeded.add("korc")
+    if external("KUBECONFIG") and external("TARGET_KUBECONFIG"):
+        unneeded |= {"kube-apiserver", "controllers", "etcd"}
+    return [name for name in programs.OF_THE_STACK if name not in unneeded and not programs.path(home(), name).exists()]
 
-    async def provide(name: str) -> None:
+
+async def provide_programs(progress: Progress = _silent) -> None:
+    """Fetches or builds every missing Go program of the stack without starting it."""
+    await provide({name: partial(programs.provide, home(), name) for name in missing_programs()}, progress, "ready")
+
+
+async def provide(work: Mapping[str, Callable[[], Awaitable[object]]], progress: Progress, final_state: str) -> None:
+    """Runs downloads or builds side by side. The first failure cancels the others."""
+
+    async def run(name: str) -> None:
         _saying.set(lambda detail: progress(name, "preparing", detail))
         try:
-            await programs.provide(home(), name)
+            await work[name]()
         except OSError as error:
             raise _no_room(name, error) from error
-        progress(name, "ready", "")
+        progress(name, final_state, "")
 
-    needed = (name for name in programs.OF_THE_STACK if name != "korc" or not given_korc())
-    missing = (name for name in needed if not programs.path(home(), name).exists())
-    tasks = [asyncio.create_task(provide(name)) for name in missing]
+    tasks = [asyncio.create_task(run(name)) for name in work]
     try:
         await asyncio.gather(*tasks)
     finally:
@@ -158,6 +177,11 @@ def _no_room(name: str, error: OSError) -> PartError:
 
 def _left() -> dict[str, asyncio.Task[None]]:
     return _later.setdefault(asyncio.get_running_loop(), {})
+
+
+def has_later(instance: str) -> bool:
+    """True from `up` until `later` is called."""
+    return instance in _left()
 
 
 async def later(instance: str = DEFAULT) -> None:
@@ -266,14 +290,20 @@ async def _bring(stack: Stack, part: Part, needs: list[asyncio.Task[None]], prog
     _saying.set(say)
     try:
         async with alone(stack.folder / "run" / f"{part.name}.lock"):
-            state = "preparing"
-            say("")
-            await part.prepare(stack)
+            why_skipped = part.why_skipped(stack)
+            if not why_skipped:
+                state = "preparing"
+                say("")
+                await part.prepare(stack)
             state = "waiting"
             for need in needs:
                 if not need.done():
                     say(f"for {need.get_name()}")
                 await _needed(part, need)
+            if why_skipped:
+                await processes.end(stack, part.name)  # an earlier run may have started it
+                progress(part.name, "skipped", why_skipped)
+                return
             state = "starting"
             say("")
             await part.configure(stack)

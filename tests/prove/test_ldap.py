@@ -62,7 +62,7 @@ class Directory:
 
     def __init__(self, root: Path, folder: Path) -> None:
         self._file = folder / "slapd.conf"
-        self._env = {"LD_LIBRARY_PATH": debian.library_path(root)}
+        self._env = debian.variables(root)
         self._slapd = root / "usr/sbin/slapd"
         self._file.write_text(_SLAPD.format(root=root, folder=folder))
         subprocess.run([self._slapd, "-Tadd", "-f", self._file], input=_ENTRIES.encode(), env=self._env, check=True)

@@ -10,8 +10,7 @@ import importlib
 import os
 import pkgutil
 
-from deploy.local.part import Part, PartError
-from deploy.local.provide.given_korc import given_korc
+from deploy.local.part import Part, PartError, Stack
 
 
 @functools.cache
@@ -24,8 +23,6 @@ def registry() -> tuple[Part, ...]:
     without = {name for name in os.environ.get("C5C3_STACK_WITHOUT", "").replace(",", " ").split() if name}
     if unknown := without - set(found):
         raise PartError(f"C5C3_STACK_WITHOUT names unknown parts ({', '.join(sorted(unknown))})")
-    if (korc := given_korc()) and korc.has_role_assignment:
-        without.add("standin-roleassignment")
     ordered: dict[str, Part] = {}
     while len(ordered) < len(found):
         free = [p for n, p in sorted(found.items()) if n not in ordered and ordered.keys() >= set(p.needs)]
@@ -46,6 +43,9 @@ class Left(Part):
         self.port_names = part.port_names
         self.later = part.later
         self.asked_for = part.asked_for
+
+    def why_skipped(self, stack: Stack) -> str:
+        return "C5C3_STACK_WITHOUT names it"
 
 
 def is_left_out(name: str) -> bool:

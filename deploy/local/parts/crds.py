@@ -79,9 +79,9 @@ class Crds(Part):
         files = [f for folder in (*folders, *OURS) for f in sorted(folder.glob("*.yaml"))]
         found = await asyncio.to_thread(load, *files)
         crds = [one for one in found if one.get("kind") == "CustomResourceDefinition" and _served(one["spec"])]
-        if korc := given_korc():
+        if korc := given_korc(stack):
             crds = with_crds_of(korc, crds)
-        digest = self._digest()
+        digest = self._digest(stack)
         for crd in crds:
             if crd["spec"]["names"]["kind"] in UNDESCRIBED:
                 crd["spec"] = json.loads(json.dumps(crd["spec"]), object_hook=_undescribed)
@@ -91,24 +91,25 @@ class Crds(Part):
     async def bootstrap(self, stack: Stack) -> None:
         crds = json.loads(self._file(stack).read_text())
         path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions?labelSelector="
-        there = await kube.call(stack, "management", "GET", f"{path}{LABEL}%3D{self._digest()}", accept=NAMES_ONLY)
+        selector = f"{LABEL}%3D{self._digest(stack)}"
+        there = await kube.call(stack, "management", "GET", path + selector, accept=NAMES_ONLY)
         if len(there["items"] or ()) < len(crds):
             say(f"{len(crds)} kinds")
             await kube.apply(stack, "management", crds)
         # A client that runs discovery only once, like kopf, misses a kind that appears later.
         await kube.served(stack, "management", [crd["metadata"]["name"] for crd in crds])
 
-    def _digest(self) -> str:
+    def _digest(self, stack: Stack) -> str:
         pinned = programs.MODULES / "operators" / "go.mod"
         digest = hashlib.sha256(repr((SOURCES, LABEL, ONLY, UNDESCRIBED)).encode())
         for file in (pinned, *(f for folder in OURS for f in sorted(folder.glob("*.yaml")))):
             digest.update(file.read_bytes())
-        if korc := given_korc():
+        if korc := given_korc(stack):
             digest.update(repr(korc.crds).encode())
         return digest.hexdigest()[:12]
 
     def _file(self, stack: Stack) -> Path:
-        return stack.home / "programs" / f"crds-{self._digest()}.json"
+        return stack.home / "programs" / f"crds-{self._digest(stack)}.json"
 
 
 PARTS = (Crds(),)

@@ -1,14 +1,12 @@
-"""MariaDB 10.11: the database of Keystone and of the ordered schemas, on its own data directory and port.
+"""MariaDB: the database of Keystone and of the ordered schemas, on its own data directory and port.
 
-Uses the machine's mariadbd when there is one, else an unpacked Debian package; either way it runs as the calling user.
-Root's password is set by an init file, before the first connection can be made.
+It runs as the calling user. Root's password is set by an init file, before the first connection can be made.
 """
 
 from __future__ import annotations
 
 import asyncio
 import getpass
-import os
 import shlex
 import shutil
 from pathlib import Path
@@ -20,13 +18,7 @@ from pymysql.cursors import Cursor
 from deploy.local.commands import password, run
 from deploy.local.files import write_secret
 from deploy.local.part import Part, Process, Stack, say
-from deploy.local.provide import debian
-
-_REMEDY = "install the Debian package mariadb-server (10.11 or newer), then run this again"
-_PACKAGES = ("mariadb-server", "mariadb-server-core", "mariadb-client-core", "mariadb-common")
-_PROGRAMS = ("usr/sbin/mariadbd", "usr/bin/my_print_defaults", "usr/bin/resolveip")
-_CLIENT_PACKAGES = ("mariadb-client", "mariadb-client-core")
-_CLIENTS = ("mariadb", "mariadb-dump")
+from deploy.local.provide import mariadb
 
 
 def root_password(stack: Stack) -> str:
@@ -67,14 +59,13 @@ class MariaDB(Part):
 
     async def prepare(self, stack: Stack) -> None:
         """Finds or unpacks the server, then lays out the data directory under a scratch name and renames it."""
-        usr = _installed()
-        if usr is None:
-            say("unpacking MariaDB")
-            usr = await debian.unpack(stack.home, "mariadb", _PACKAGES, _PROGRAMS, _REMEDY) / "usr"
+        await mariadb.provide(stack.home)
+        server = mariadb.server(stack.home)
+        usr = server.prefix
         folder = _folder(stack)
         (folder / "tmp").mkdir(parents=True, exist_ok=True)
         _write_init_file(stack)
-        await _provide_clients(stack)
+        _write_clients(stack)
         data = folder / "data"
         if data.exists():
             return
@@ -83,7 +74,7 @@ class MariaDB(Part):
         await asyncio.to_thread(shutil.rmtree, scratch, ignore_errors=True)
         scratch.mkdir(parents=True)
         await run(
-            usr / "bin" / "mariadb-install-db",
+            server.program("mariadb-install-db"),
             "--no-defaults",
             "--auth-root-authentication-method=normal",
             "--skip-name-resolve",
@@ -92,7 +83,7 @@ class MariaDB(Part):
             f"--basedir={usr}",
             f"--datadir={scratch}",
             f"--lc-messages-dir={usr / 'share' / 'mysql'}",
-            env=_environment(usr, folder),
+            env=_environment(server, folder),
             remedy=f"look into {folder} and remove it to start afresh",
         )
         scratch.rename(data)
@@ -100,9 +91,10 @@ class MariaDB(Part):
     def process(self, stack: Stack) -> Process:
         """The server. The socket's name is relative: a deep folder would be too long for the kernel."""
         folder = _folder(stack)
-        usr = _installed() or stack.home / "debian" / "mariadb" / "usr"
+        server = mariadb.server(stack.home)
+        usr = server.prefix
         argv = (
-            str(usr / "sbin" / "mariadbd"),
+            str(server.program("mariadbd")),
             "--no-defaults",
             f"--user={getpass.getuser()}",
             f"--basedir={usr}",
@@ -124,7 +116,7 @@ class MariaDB(Part):
             "--innodb-buffer-pool-size=64M",
             "--innodb-flush-log-at-trx-commit=2",
         )
-        return Process(argv, _environment(usr, folder))
+        return Process(argv, _environment(server, folder))
 
     async def ready(self, stack: Stack) -> bool:
         """Whether root can log in: the init file has run by then."""
@@ -142,19 +134,14 @@ class MariaDB(Part):
         return {"MYSQL_HOST": "127.0.0.1", "MYSQL_TCP_PORT": str(stack.ports["mariadb"])}
 
 
-async def _provide_clients(stack: Stack) -> None:
+def _write_clients(stack: Stack) -> None:
     """Puts `mariadb` and `mariadb-dump` where `python -m deploy.local env` adds them to the PATH."""
-    usr = _installed()
-    settings = []
-    if usr is None:
-        programs = tuple(f"usr/bin/{name}" for name in _CLIENTS)
-        root = await debian.unpack(stack.home, "mariadb-client", _CLIENT_PACKAGES, programs, _REMEDY)
-        usr = root / "usr"
-        settings.append(f"LD_LIBRARY_PATH={debian.library_path(root)}")
+    clients = mariadb.clients(stack.home)
+    settings = [f"{name}={value}" for name, value in clients.variables.items()]
     folder = stack.folder / "bin"
     folder.mkdir(exist_ok=True)
-    for name in _CLIENTS:
-        command = shlex.join(["env", *settings, str(usr / "bin" / name)])
+    for name in mariadb.CLIENTS:
+        command = shlex.join(["env", *settings, str(clients.program(name))])
         (folder / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
         (folder / name).chmod(0o755)
 
@@ -163,18 +150,9 @@ def _folder(stack: Stack) -> Path:
     return stack.folder / "mariadb"
 
 
-def _installed() -> Path | None:
-    for folder in (*os.environ.get("PATH", "").split(os.pathsep), "/usr/sbin", "/usr/local/sbin"):
-        program = Path(folder) / "mariadbd"
-        if folder and os.access(program, os.X_OK):
-            return program.resolve().parent.parent
-    return None
-
-
-def _environment(usr: Path, folder: Path) -> dict[str, str]:
+def _environment(server: mariadb.Installation, folder: Path) -> dict[str, str]:
     """Sets a private TMPDIR, because a starting server deletes all temporary tables there, even another's."""
-    libraries = "" if usr == _installed() else debian.library_path(usr.parent)
-    return {"TMPDIR": str(folder / "tmp"), **({"LD_LIBRARY_PATH": libraries} if libraries else {})}
+    return {"TMPDIR": str(folder / "tmp"), **server.variables}
 
 
 def _write_init_file(stack: Stack) -> None:

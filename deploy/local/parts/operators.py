@@ -48,19 +48,19 @@ class Korc(Operator):
     port_names = ("korc",)
 
     async def prepare(self, stack: Stack) -> None:
-        if not given_korc():
+        if not given_korc(stack):
             await super().prepare(stack)
 
     def process(self, stack: Stack) -> Process:
         """A login for a Managed Keystone names its Service. Keystone's CA comes only from a Secret's `cacert`."""
         plain = super().process(stack)
         program, *flags = plain.argv
-        if given := given_korc():
+        if given := given_korc(stack):
             program = str(given.program)
         return Process((program, *flags), {**plain.env, "HTTP_PROXY": standins.proxy(stack)})
 
     async def configure(self, stack: Stack) -> None:
-        if given_korc():
+        if given_korc(stack):
             await kube.grant(stack, "management", self.name, role="korc", rules=_ALL_RIGHTS)
             return
         source = await programs.module_folder(stack.home, "operators", programs.KORC)

@@ -19,13 +19,17 @@ from deploy.local import kube, pki
 from deploy.local.authority import LOCAL_NAMES, issue
 from deploy.local.files import write_secret
 from deploy.local.part import Part, Process, Stack, external
-from deploy.local.parts import planes
+from deploy.local.parts import is_left_out, planes
 from deploy.local.parts.operators import Operator
 from deploy.local.provide import rabbitmq
 
 ADMIN = "default-user"
 CLUSTERS = "rabbitmqclusters.rabbitmq.com"
 _KINDS = ("vhost", "user", "permission")
+
+
+def has_broker(home: Path) -> bool:
+    return rabbitmq.is_obtainable(home) and not is_left_out("rabbitmq")
 
 
 def folder(stack: Stack) -> Path:
@@ -66,9 +70,11 @@ async def request(stack: Stack, method: str, path: str, body: object = None) -> 
 
 def environment(stack: Stack) -> dict[str, str]:
     """For the server and for `rabbitmqctl`. Everything of an instance is in its folder and on loopback."""
-    here, erlang = folder(stack), rabbitmq.installation(stack.home).erlang
+    here = folder(stack)
+    installed = rabbitmq.installation(stack.home)
     return {
-        "PATH": os.pathsep.join([str(erlang), "/usr/bin", "/bin"]),
+        **installed.variables,
+        "PATH": os.pathsep.join([str(installed.erlang), "/usr/bin", "/bin"]),
         "HOME": str(here),
         "LANG": "C.UTF-8",
         "ERL_EPMD_ADDRESS": "127.0.0.1",
@@ -117,14 +123,18 @@ async def describe_cluster(stack: Stack, namespace: str, name: str = planes.RABB
 
 
 async def _listens(stack: Stack, port: str) -> bool:
-    """Raises OSError if it does not. A stack without a broker counts as up."""
-    if rabbitmq.is_obtainable(stack.home):
-        _, writer = await asyncio.open_connection("127.0.0.1", stack.ports[port])
-        writer.close()
+    """Raises OSError if it does not."""
+    _, writer = await asyncio.open_connection("127.0.0.1", stack.ports[port])
+    writer.close()
     return True
 
 
-class Epmd(Part):
+class _BrokerPart(Part):
+    def why_skipped(self, stack: Stack) -> str:
+        return "" if has_broker(stack.home) else "the stack has no RabbitMQ"
+
+
+class Epmd(_BrokerPart):
     """Erlang's port mapper. Without one of its own, the broker would start the machine's, on all interfaces."""
 
     name = "epmd"
@@ -134,17 +144,16 @@ class Epmd(Part):
     async def prepare(self, stack: Stack) -> None:
         await rabbitmq.provide(stack.home)
 
-    def process(self, stack: Stack) -> Process | None:
-        if not rabbitmq.is_obtainable(stack.home):
-            return None
-        program = rabbitmq.installation(stack.home).erlang / "epmd"
-        return Process((str(program), "-address", "127.0.0.1", "-port", str(stack.ports["epmd"])))
+    def process(self, stack: Stack) -> Process:
+        installed = rabbitmq.installation(stack.home)
+        argv = (str(installed.erlang / "epmd"), "-address", "127.0.0.1", "-port", str(stack.ports["epmd"]))
+        return Process(argv, installed.variables)
 
     async def ready(self, stack: Stack) -> bool:
         return await _listens(stack, "epmd")
 
 
-class RabbitMQ(Part):
+class RabbitMQ(_BrokerPart):
     name = "rabbitmq"
     needs = ("epmd",)
     port_names = (name, "rabbitmq-management", "rabbitmq-distribution")
@@ -156,10 +165,10 @@ class RabbitMQ(Part):
             "management.tcp.port": stack.ports["rabbitmq-management"],
             "distribution.listener.interface": "127.0.0.1",
             "default_user": ADMIN,
-            "default_pass": f"'{admin_password(stack)}'",
+            "default_pass": admin_password(stack),  # RabbitMQ 3 would take quotes for a part of it
         }
-        if rabbitmq.installation(stack.home).scripts.is_relative_to(stack.home):
-            # The default from RabbitMQ 4.3 on. Debian's version does not know the setting.
+        if rabbitmq.is_pinned(stack.home):
+            # The default from RabbitMQ 4.3 on. Debian 12's version does not know the setting.
             settings["deprecated_features.permit.transient_nonexcl_queues"] = "false"
         text = "".join(f"{key} = {value}\n" for key, value in settings.items())
         if settings_file(stack).exists():
@@ -167,9 +176,7 @@ class RabbitMQ(Part):
         write_secret(folder(stack) / "rabbitmq.conf", text.encode())
         write_secret(folder(stack) / "enabled_plugins", b"[rabbitmq_management].\n")
 
-    def process(self, stack: Stack) -> Process | None:
-        if not rabbitmq.is_obtainable(stack.home):
-            return None
+    def process(self, stack: Stack) -> Process:
         server = rabbitmq.installation(stack.home).scripts / "rabbitmq-server"
         return Process((str(server),), environment(stack), folder(stack))
 

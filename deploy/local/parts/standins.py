@@ -14,6 +14,7 @@ from deploy.local import kube, pki
 from deploy.local.authority import LOCAL_NAMES, Pair, issue
 from deploy.local.part import Part, Process, Stack, external
 from deploy.local.parts import keystone
+from deploy.local.provide.given_korc import given_korc
 
 ROOT = Path(__file__).parents[3]
 SOURCES = ROOT / "deploy" / "local" / "standins"
@@ -67,6 +68,10 @@ class RoleAssignments(StandIn):
 
     def __init__(self) -> None:
         super().__init__("roleassignment", ("crds", "keystone", "standin-service"))
+
+    def why_skipped(self, stack: Stack) -> str:
+        korc = given_korc(stack)
+        return "this K-ORC grants roles itself" if korc and korc.has_role_assignment else ""
 
     def settings(self, stack: Stack) -> dict[str, str]:
         return {"STANDIN_PROXY": proxy(stack)}

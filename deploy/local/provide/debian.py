@@ -5,66 +5,112 @@ Unpacking is atomic: the folder is renamed into place when it is complete.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 
 from deploy.local.commands import run
 from deploy.local.files import alone
-from deploy.local.part import PartError
+from deploy.local.part import PartError, say
+
+SOURCE = "apt"
 
 
-async def unpack(home: Path, name: str, packages: tuple[str, ...], programs: tuple[str, ...], remedy: str) -> Path:
-    """Unpacks `packages`, and every library that `programs` in them miss, into `<home>/debian/<name>`."""
-    for tool in ("apt-get", "dpkg-deb"):
-        if shutil.which(tool) is None:
-            raise PartError(f"{tool} is not on this machine, so {name} cannot be unpacked; {remedy}")
-    root = home / "debian" / name
-    async with alone(home / "debian" / f".{name}.lock"):
+def is_available() -> bool:
+    return all(map(shutil.which, ("apt-get", "dpkg-deb")))
+
+
+def path(home: Path, name: str) -> Path:
+    return home / "debian" / name
+
+
+async def unpack(
+    home: Path,
+    name: str,
+    packages: tuple[str, ...],
+    programs: tuple[str, ...],
+    remedy: str,
+    relocate: Callable[[Path], None] | None = None,
+) -> Path:
+    """Unpacks `packages`, and every library that `programs` in them miss.
+
+    programs  paths in the packages, which may have wildcards
+    relocate  edits the unpacked files that contain absolute paths
+    """
+    root = path(home, name)
+    if root.exists():
+        return root
+    if not is_available():
+        raise PartError(f"this machine has no apt, so {packages[0]} cannot be fetched; {remedy}")
+    # All packages share one lock, because apt refuses two updates of its lists at a time.
+    async with alone(home / "debian" / ".lock"):
         if root.exists():
             return root
+        say(f"fetching {packages[0]} with apt")
         scratch = home / "debian" / f".{name}.new"
         shutil.rmtree(scratch, ignore_errors=True)
         (scratch / "debs").mkdir(parents=True)
-        for package in packages:
-            await _add(home, scratch, (package,), remedy)
+        await _add(home, scratch, [packages], remedy)
         for _ in range(3):  # a library may need another one
             missing = await _missing(scratch, programs, remedy)
             if not missing:
                 break
             for library in sorted(missing):
-                await _add(home, scratch, _candidates(library), remedy)
+                await _add(home, scratch, [(package,) for package in _candidates(library)], remedy)
         else:
             raise PartError(f"{name} still misses {', '.join(sorted(missing))}; {remedy}")
         shutil.rmtree(scratch / "debs")
+        if relocate:
+            relocate(scratch)
         scratch.rename(root)
     return root
 
 
-def library_path(root: Path) -> str:
-    """The LD_LIBRARY_PATH that programs under `root` need; empty when they need none."""
+def variables(root: Path) -> dict[str, str]:
+    """Returns the variables with which the programs under `root` find their unpacked libraries."""
     folders = {str(file.parent) for file in root.glob("**/lib*.so.*") if "plugin" not in file.parts}
-    return os.pathsep.join(sorted(folders))
+    return {"LD_LIBRARY_PATH": os.pathsep.join(sorted(folders))} if folders else {}
 
 
-async def _add(home: Path, scratch: Path, candidates: tuple[str, ...], remedy: str) -> None:
+async def _add(home: Path, scratch: Path, choices: list[tuple[str, ...]], remedy: str) -> None:
+    """Unpacks the first of these sets of packages that apt has."""
     debs = scratch / "debs"
-    for fresh_lists in (False, True):
-        options = _own_lists(home) if fresh_lists else ()
-        if fresh_lists:
-            await run("apt-get", *options, "-qq", "update", remedy=remedy)
-        for package in candidates:
-            try:
-                await run("apt-get", *options, "-qq", "download", package, cwd=debs, remedy=remedy)
-            except PartError as error:
-                last = error
-                continue
-            for deb in debs.glob("*.deb"):
-                await run("dpkg-deb", "-x", deb, scratch, remedy=remedy)
-                deb.unlink()
+    try:
+        await _download(debs, (), choices, remedy)
+    except PartError:
+        await _download_with_own_lists(home, debs, choices, f"check the network and apt's sources, or {remedy}")
+    for deb in debs.glob("*.deb"):
+        await run("dpkg-deb", "-x", deb, scratch, remedy=remedy)
+        deb.unlink()
+
+
+async def _download_with_own_lists(home: Path, debs: Path, choices: list[tuple[str, ...]], remedy: str) -> None:
+    options = _own_lists(home)
+    with contextlib.suppress(PartError):  # the lists are empty at first, and outdated later
+        await _download(debs, options, choices, remedy)
+        return
+    failed_update = None
+    try:
+        await run("apt-get", *options, "-o", "APT::Update::Error-Mode=any", "-qq", "update", remedy=remedy)
+    except PartError as error:
+        failed_update = error  # the other sources may still have the packages
+    try:
+        await _download(debs, options, choices, remedy)
+    except PartError as error:
+        raise failed_update or error from None
+
+
+async def _download(debs: Path, options: tuple[str, ...], choices: list[tuple[str, ...]], remedy: str) -> None:
+    for packages in choices:
+        try:
+            await run("apt-get", *options, "-qq", "download", *packages, cwd=debs, remedy=remedy)
             return
-    raise last
+        except PartError:
+            if packages == choices[-1]:
+                raise
 
 
 def _own_lists(home: Path) -> tuple[str, ...]:
@@ -77,9 +123,9 @@ def _own_lists(home: Path) -> tuple[str, ...]:
 
 async def _missing(root: Path, programs: tuple[str, ...], remedy: str) -> set[str]:
     found: set[str] = set()
-    env = {"LD_LIBRARY_PATH": library_path(root)}
-    for program in programs:
-        text = await run("ldd", root / program, env=env, remedy=remedy)
+    env = variables(root)
+    for pattern in programs:
+        text = await run("ldd", *root.glob(pattern), env=env, remedy=remedy)
         found |= set(re.findall(r"(\S+) => not found", text))
     return found
 

@@ -1,8 +1,12 @@
-"""The K-ORC that C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS name. It runs in place of the pinned one."""
+"""The K-ORC that C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS name. It runs in place of the pinned one.
+
+An instance remembers it, because the pinned CRDs would drop fields from the objects that it has stored.
+"""
 
 from __future__ import annotations
 
 import functools
+import json
 import os
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,7 +14,8 @@ from typing import Any
 
 import yaml
 
-from deploy.local.part import PartError, external
+from deploy.local.files import write_secret
+from deploy.local.part import PartError, Stack, external
 
 GROUP = "openstack.k-orc.cloud"
 
@@ -18,6 +23,7 @@ GROUP = "openstack.k-orc.cloud"
 @dataclass(frozen=True)
 class GivenKorc:
     program: Path
+    crds_path: Path
     crds: tuple[dict[str, Any], ...]
 
     @property
@@ -25,17 +31,38 @@ class GivenKorc:
         return any(crd["spec"]["names"]["kind"] == "RoleAssignment" for crd in self.crds)
 
 
-def given_korc() -> GivenKorc | None:
-    """Returns None without the settings. Raises PartError if they cannot be used."""
-    program, crds = external("KORC"), external("KORC_CRDS")
-    if not program and not crds:
+def given_korc(stack: Stack | None = None) -> GivenKorc | None:
+    """Returns the K-ORC of the settings, or else the instance's. Raises PartError if it cannot be used."""
+    program = external("KORC")
+    crds = external("KORC_CRDS")
+    if program or crds:
+        return _checked(program, crds)
+    if stack is None or not _record(stack).exists():
         return None
+    try:
+        return _checked(**json.loads(_record(stack).read_text()))
+    except PartError as error:
+        forget = f"make down ARGS=--forget INSTANCE={stack.instance}"
+        raise PartError(f"this instance has run another K-ORC, but {error}. Or start afresh with `{forget}`") from None
+
+
+def remember(stack: Stack) -> None:
+    if korc := given_korc(stack):
+        write_secret(_record(stack), json.dumps({"program": str(korc.program), "crds": str(korc.crds_path)}).encode())
+
+
+def _record(stack: Stack) -> Path:
+    return stack.folder / "korc.json"
+
+
+def _checked(program: str | None, crds: str | None) -> GivenKorc:
     if not program or not crds:
         raise PartError("set both C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS, because a K-ORC needs its own CRDs")
     file = Path(program).expanduser().absolute()
     if not (file.is_file() and os.access(file, os.X_OK)):
         raise PartError(f"C5C3_STACK_KORC={program} is no executable file: name K-ORC's program `manager`")
-    return GivenKorc(file, _crds_in(Path(crds).expanduser()))
+    crds_path = Path(crds).expanduser().absolute()
+    return GivenKorc(file, crds_path, _crds_in(crds_path))
 
 
 @functools.cache

@@ -40,8 +40,8 @@ HELM_KUBERNETES = " ".join(
     for package in ("chartutil", "lint/rules")
     for part in ("Major=1", "Minor=37")
 )
-# All cold builds together leave about 9 GB in Go's caches; one build that begins with less than this fails midway.
-DISK_WANTED = 4 * 1024**3
+# No build begins with less free space. `preflight` checks the space for all of them.
+DISK_WANTED = 1024**3
 USUAL_PACE = 0.15  # seconds per package on two cores
 
 KORC = "github.com/k-orc/openstack-resource-controller/v2"
@@ -191,7 +191,7 @@ async def provide(home: Path, name: str) -> Path:
     program, target = PROGRAMS[name], path(home, name)
     if target.exists():
         return target
-    if found := await _on_the_machine(program):
+    if found := await on_the_machine(program):
         target.parent.mkdir(parents=True, exist_ok=True)
         target.unlink(missing_ok=True)  # a link to a program that is no longer there
         target.symlink_to(found)
@@ -215,7 +215,7 @@ def _together(home: Path, published: Published) -> dict[Path, Published]:
     }
 
 
-async def _on_the_machine(program: Program) -> str | None:
+async def on_the_machine(program: Program) -> str | None:
     if program.installed is None:
         return None
     command, *arguments = program.installed.version.split()

@@ -19,6 +19,7 @@ from pathlib import Path
 from deploy.local.commands import run
 from deploy.local.part import PartError, say
 
+SOURCE = "conda-forge"
 TOOLS = ("micromamba", "mamba", "conda")
 
 
@@ -31,9 +32,13 @@ class Published:
     sha256: str
 
 
+def is_supported() -> bool:
+    return sys.platform == "linux" and platform.machine() == "x86_64"
+
+
 def tool() -> str | None:
     """The first package manager on the path, or None if there is none or the platform is unsupported."""
-    if sys.platform != "linux" or platform.machine() != "x86_64":
+    if not is_supported():
         return None
     return next(filter(None, map(shutil.which, TOOLS)), None)
 

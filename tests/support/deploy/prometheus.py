@@ -32,8 +32,11 @@ async def program(name: str) -> Path:
     """`prometheus` or `promtool`, from the PATH or else from Debian's package."""
     if found := shutil.which(name):
         return Path(found)
-    programs = ("usr/bin/prometheus", "usr/bin/promtool")
-    return await debian.unpack(stack.home(), "prometheus", ("prometheus",), programs, _REMEDY) / "usr" / "bin" / name
+    file = f"usr/bin/{name}"
+    root = await debian.unpack(stack.home(), "prometheus", ("prometheus",), (), _REMEDY)
+    if not (root / file).exists():  # from Debian 13 on, promtool is a package of its own
+        root = await debian.unpack(stack.home(), name, (name,), (), _REMEDY)
+    return root / file
 
 
 async def promtool(*words: str | Path) -> str:

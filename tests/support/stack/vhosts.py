@@ -23,7 +23,7 @@ from tests.support.stack.shell import Shell
 from tests.support.stack.stage import PLANES, Object, Plane, Stage, unique
 from tests.support.stack.tenants import Ordered
 
-HAS_BROKER = installed.is_obtainable(stack.home())
+HAS_BROKER = rabbitmq.has_broker(stack.home())
 needs_broker = pytest.mark.skipif(not HAS_BROKER, reason=installed.SKIPPED)
 _QUORUM = "[oslo_messaging_rabbit]\nrabbit_quorum_queue = true\nrabbit_transient_quorum_queue = true\n"
 

@@ -7,10 +7,11 @@ import sys
 import pytest
 import yaml
 
+from deploy.local import stack
 from deploy.local.part import PartError, Stack
-from deploy.local.parts import is_left_out, registry
 from deploy.local.parts.crds import with_crds_of
 from deploy.local.parts.operators import Korc
+from deploy.local.parts.standins import RoleAssignments
 from deploy.local.provide.given_korc import GROUP, given_korc
 
 
@@ -22,9 +23,7 @@ def crd(kind, origin, group=GROUP):
 def manifest(tmp_path, monkeypatch):
     monkeypatch.setenv("C5C3_STACK_KORC", sys.executable)
     monkeypatch.setenv("C5C3_STACK_KORC_CRDS", str(tmp_path))
-    registry.cache_clear()
-    yield tmp_path / "install.yaml"
-    registry.cache_clear()
+    return tmp_path / "install.yaml"
 
 
 @pytest.mark.parametrize("kinds", [["Server", "User"], ["Server", "User", "RoleAssignment"]], ids=str)
@@ -35,8 +34,31 @@ def test_given_korc_replaces_the_pinned_one_and_the_stand_in_only_fills_its_gap(
 
     kept = [foreign] if "RoleAssignment" in kinds else [foreign, stand_in]
     assert with_crds_of(given_korc(), [crd("User", "pinned"), foreign, stand_in]) == [*kept, *given]
-    assert is_left_out("standin-roleassignment") == ("RoleAssignment" in kinds)
-    assert Korc().process(Stack("x", tmp_path, tmp_path, {"korc": 1, "standin-service": 2})).argv[0] == sys.executable
+    here = Stack("x", tmp_path, tmp_path, {"korc": 1, "standin-service": 2})
+    assert bool(RoleAssignments().why_skipped(here)) == ("RoleAssignment" in kinds)
+    assert Korc().process(here).argv[0] == sys.executable
+
+
+async def test_instance_keeps_its_korc_without_the_settings_until_it_is_forgotten(manifest, tmp_path, monkeypatch):
+    manifest.write_text(yaml.safe_dump(crd("RoleAssignment", "given")))
+    program = tmp_path / "manager"
+    program.touch(0o755)
+    monkeypatch.setenv("C5C3_STACK_KORC", str(program))
+    monkeypatch.setenv("C5C3_STACK_HOME", str(tmp_path))
+    await stack.up("mine", parts=())
+    monkeypatch.delenv("C5C3_STACK_KORC")
+    monkeypatch.delenv("C5C3_STACK_KORC_CRDS")
+
+    here = await stack.up("mine", parts=())
+    assert Korc().process(here).argv[0] == str(program)
+    assert RoleAssignments().why_skipped(here)
+    assert given_korc(stack.open_stack("other")) is None
+
+    program.unlink()
+    with pytest.raises(PartError, match=r"has run another K-ORC.*--forget INSTANCE=mine"):
+        await stack.up("mine", parts=())
+    await stack.down("mine", forget=True)
+    assert given_korc(stack.open_stack("mine")) is None
 
 
 @pytest.mark.parametrize(
@@ -55,4 +77,4 @@ def test_unusable_setting_is_refused_with_its_cause(manifest, monkeypatch, setti
     for name, value in settings.items():
         monkeypatch.setenv(f"C5C3_STACK_{name}", value)
     with pytest.raises(PartError, match=cause):
-        registry()
+        given_korc()

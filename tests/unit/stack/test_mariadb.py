@@ -1,11 +1,22 @@
-"""Concurrent MariaDB servers. A starting server deletes files that look like its own leftovers."""
+"""The command and the variables of the stack's MariaDB."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from deploy.local.part import Stack
 from deploy.local.parts.mariadb import MariaDB
+
+
+@pytest.mark.parametrize("folder", ["bin", "sbin", "libexec"])
+def test_machines_server_is_started_where_it_was_found(tmp_path, monkeypatch, folder):
+    server = tmp_path / folder / "mariadbd"
+    server.parent.mkdir()
+    server.touch(0o755)
+    monkeypatch.setenv("PATH", str(server.parent))
+    assert MariaDB().process(Stack("x", tmp_path, tmp_path, {"mariadb": 1})).argv[0] == str(server)
 
 
 def test_each_server_has_its_own_folder_for_temporary_tables(tmp_path: Path) -> None:

@@ -270,7 +270,7 @@ async def test_the_machines_own_program_is_used_if_it_is_new_enough(
         programs.PROGRAMS["kube-apiserver"],
         installed=programs.Installed("kube-apiserver --version", (1, 34), (2, 0)),
     )
-    assert await programs._on_the_machine(program) == (str(own) if taken else None)
+    assert await programs.on_the_machine(program) == (str(own) if taken else None)
 
 
 def test_unreachable_module_proxy_gives_an_error_with_a_remedy() -> None:

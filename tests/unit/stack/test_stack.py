@@ -82,6 +82,17 @@ async def test_part_prepares_at_once_but_starts_after_its_dependencies(parts: Pa
     assert events.index("b is up") < events.index("c starts")
 
 
+async def test_skipped_part_is_stopped_and_not_reported_ready(parts: Parts) -> None:
+    broker = Fake("broker")
+    parts.are(broker, Fake("b", "broker"))
+    await stack.up("t")
+    broker.why_skipped = lambda _stack: "no package"
+    last = {}
+    here = await stack.up("t", progress=lambda part, *state: last.update({part: state}))
+    assert last == {"broker": ("skipped", "no package"), "b": ("ready", "")}
+    assert processes.running(here, "broker") is None
+
+
 async def test_second_up_adopts_running_processes(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("b", "a"))
     first = await stack.up("t")

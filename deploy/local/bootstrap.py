@@ -1,0 +1,44 @@
+"""Makes a virtual environment with pip, without root. `make` runs this first, so it imports no library.
+
+Debian and Ubuntu leave `ensurepip` out of their python3. Their wheel of pip is then downloaded, and installs itself.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import importlib.util
+import sys
+from pathlib import Path
+
+from deploy.local.commands import run
+from deploy.local.environment import INTERRUPTED
+from deploy.local.part import PartError, home
+from deploy.local.provide import debian
+
+_REMEDY = "install Python's modules venv and ensurepip (on Debian: python3-venv), or name another Python with PYTHON="
+
+
+async def create(folder: Path) -> None:
+    """Keeps a working environment, and replaces one that is unfinished or has lost its interpreter."""
+    python = folder / "bin" / "python"
+    if python.exists() and (folder / "bin" / "pip").exists():
+        return
+    venv = (sys.executable, "-m", "venv", "--clear", folder)
+    if importlib.util.find_spec("ensurepip"):
+        await run(*venv, remedy=_REMEDY)
+        return
+
+    print("This Python lacks ensurepip, so pip is taken from the package python3-pip-whl.", flush=True)
+    root = await debian.unpack(home(), f"pip-{sys.implementation.cache_tag}", ("python3-pip-whl",), (), _REMEDY)
+    (wheel,) = root.glob("usr/share/python-wheels/pip-*.whl")
+    await run(*venv, "--without-pip", remedy=_REMEDY)
+    await run(python, wheel / "pip", "--isolated", "install", "--no-index", "--no-compile", wheel, remedy=_REMEDY)
+
+
+if __name__ == "__main__":
+    try:
+        asyncio.run(create(Path(sys.argv[1]).absolute()))
+    except (PartError, OSError) as error:
+        sys.exit(f"error: {error}")
+    except KeyboardInterrupt:
+        sys.exit(INTERRUPTED)
