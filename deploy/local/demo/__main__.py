@@ -15,73 +15,62 @@ from urllib.parse import quote
 from rich.console import Console
 from rich.live import Live
 
-from deploy.local import kube, stack
-from deploy.local.demo import bus, placement, proofs
+from deploy.local import preflight, processes, stack
+from deploy.local.demo import bus, cleanup, placement, proofs
 from deploy.local.demo.orders import (
     ACCOUNT,
+    ALL,
     DATABASE,
     DATABASES,
     PEOPLE,
-    PROJECT,
     PROJECTS,
     SERVICE,
     TENANT,
-    USER,
     VHOST,
     WHOLE_SERVICE,
     Sample,
+    condition,
     table,
 )
 from deploy.local.demo.proofs import Surprise
+from deploy.local.demo.reset import reset
 from deploy.local.environment import INTERRUPTED
-from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import PartError, Stack
-from deploy.local.parts import is_left_out
+from deploy.local.parts.rabbitmq import has_broker
 from deploy.local.provide import rabbitmq
 from deploy.local.show import Shown
 
 PATIENCE = 120.0
-MARKS = ("c5c3.io/keystone", "c5c3.io/mariadb", "c5c3.io/rabbitmq")
-NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b", "team-ext")
 
 
 async def demonstrate(instance: str, *, once: bool) -> None:
     console = Console(width=None if sys.stdout.isatty() else 100, highlight=False, markup=False)
     began = time.monotonic()
     progress = Shown(console)
+    here = stack.open_stack(instance)
+    has_run_before = processes.log_path(here, "watcher").exists()
     with progress.visible():
-        here = await stack.up(instance, progress=progress, also=("worker", "watcher"))
+        await preflight.run(progress, here)
+        await stack.up(instance, progress=progress, also=("worker", "watcher"))
         progress.note(f"the stack, the worker and the watcher are up after {time.monotonic() - began:.0f} s")
-    console.print("\nThree projects: one ordered here, one on the target cluster, one that must be refused.\n")
-    await _order(console, here, PROJECTS)
-    await proofs.projects(console, here)
-    console.print("\nThe parts for passwords, databases and vhosts:\n")
-    with progress.visible():
-        await stack.later(instance)
-    console.print("\nA service: an entry in the catalog, and an account whose password is delivered as a Secret.\n")
-    await _order(console, here, (SERVICE,))
-    await proofs.service(console, here)
-    console.print("\nA tenant, from one file: a user, a project, a role and an application credential.\n")
-    await _order(console, here, TENANT)
-    await proofs.tenant(console, here)
-    console.print("\nThe team's people: a role on that project for a group that Keystone already has.\n")
-    await _order(console, here, (PEOPLE,))
-    await proofs.people(console, here)
-    console.print("\nTwo databases on the shared MariaDB: one ordered here, one on the target cluster.\n")
-    await _order(console, here, DATABASES)
-    console.print()
-    await proofs.databases(console, here)
-    has_broker = rabbitmq.is_obtainable(here.home) and not is_left_out("rabbitmq")
-    whole = WHOLE_SERVICE if has_broker else (ACCOUNT, DATABASE)
-    console.print("\nA real OpenStack service, Placement, on the orders that `c5c3-orders new service` prints.\n")
-    await placement.order(here, vhost=has_broker)
-    await _follow(console, here, whole)
-    console.print()
-    console.print(f"  {await bus.round_trip(here)}" if has_broker else rabbitmq.SKIPPED)
-    await placement.answer_the_team(console, here)
-    all_samples = (*PROJECTS, SERVICE, *TENANT, PEOPLE, *DATABASES, *whole)
+        if has_run_before:  # the reset needs all parts
+            await stack.later(instance)
+    all_samples = [sample for sample in ALL if sample is not VHOST or has_broker(here.home)]
+    try:
+        if has_run_before:
+            await reset(console, here, all_samples)
+        await _show(console, here, progress)
+        if once:
+            await cleanup.take_back(console, here, all_samples)
+    except Exception as error:
+        if not has_run_before:
+            raise
+        # A change in Keystone or MariaDB can make any client fail, each with errors of its own.
+        forget = _make(here, "down ARGS=--forget")
+        raise Surprise(
+            f"{error}\nIf you have changed the stack, `{forget}` deletes its data for a new start."
+        ) from error
     if once:
-        await _take_back(console, here, all_samples)
         await stack.down(instance)
         console.print("\nEverything is down again.")
         return
@@ -92,6 +81,41 @@ async def demonstrate(instance: str, *, once: bool) -> None:
         console.print(f"\nThe stack stays up until `{_make(here, 'down')}`.")
     except PartError:
         console.print(f"\nThe stack does not respond any more. `{_make(here, 'status')}` shows its parts.")
+
+
+async def _show(console: Console, here: Stack, progress: Shown) -> None:
+    """Places the samples, and uses what each delivers."""
+    console.print("\nThree projects: one ordered here, one on the target cluster, one that must be refused.\n")
+    await _order(console, here, PROJECTS)
+    await proofs.projects(console, here)
+    if stack.has_later(here.instance):
+        console.print("\nThe parts for passwords, databases and vhosts:\n")
+        with progress.visible():
+            await stack.later(here.instance)
+
+    console.print("\nA team's login, from one file: a user, a project, a role and an application credential.\n")
+    await _order(console, here, TENANT)
+    await proofs.tenant(console, here)
+    console.print("\nThe team's people: a role on that project for a group that Keystone already has.\n")
+    await _order(console, here, (PEOPLE,))
+    await proofs.people(console, here)
+
+    console.print("\nA service: an entry in the catalog, and an account whose password is delivered as a Secret.\n")
+    await _order(console, here, (SERVICE,))
+    await proofs.service(console, here)
+
+    console.print("\nTwo databases on the shared MariaDB: one ordered here, one on the target cluster.\n")
+    await _order(console, here, DATABASES)
+    console.print()
+    await proofs.databases(console, here)
+
+    console.print("\nA real OpenStack service, Placement, on the orders that `c5c3-orders new service` prints.\n")
+    with_vhost = has_broker(here.home)
+    await placement.order(here, vhost=with_vhost)
+    await _follow(console, here, WHOLE_SERVICE if with_vhost else (ACCOUNT, DATABASE))
+    console.print()
+    console.print(f"  {await bus.round_trip(here)}" if with_vhost else rabbitmq.SKIPPED)
+    await placement.answer_the_team(console, here)
 
 
 async def _order(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
@@ -110,64 +134,15 @@ async def _follow(console: Console, here: Stack, samples: Sequence[Sample], *, f
             if for_ever:
                 await asyncio.sleep(2)
                 continue
-            pairs = list(zip(samples, objects, strict=True))
-            if all(sample.settled(raw) for sample, raw in pairs):
+            unsettled = [(sample, raw) for sample, raw in zip(samples, objects, strict=True) if not sample.settled(raw)]
+            if not unsettled:
                 return
             if time.monotonic() > deadline:
-                reasons = [sample.shown_condition(raw).get("reason", "-") for sample, raw in pairs]
-                logs = _make(here, "logs PART=worker")
-                raise Surprise(f"after {PATIENCE:.0f} s the orders read {reasons}; see `{logs}`")
+                sample, raw = unsettled[0]
+                no_status = f"it has no status; see `{_make(here, 'logs PART=worker')}`"
+                cause = condition(raw, "Ready").get("message", no_status)
+                raise Surprise(f"{sample.ref.workflow_id} is not as expected after {PATIENCE:.0f} s: {cause}")
             await asyncio.sleep(0.25)
-
-
-async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
-    """Deletes the orders and looks for anything left of them."""
-    for sample in samples:
-        await sample.delete(here)
-    deadline = time.monotonic() + PATIENCE
-    while any([await sample.read(here) for sample in samples]):
-        if time.monotonic() > deadline:
-            raise Surprise(f"an order is still there after its deletion; see `{_make(here, 'logs PART=worker')}`")
-        await asyncio.sleep(0.25)
-    # The garbage collector deletes the Secrets that External Secrets has made, shortly after their owners.
-    left = await _children_left(here)
-    while left and time.monotonic() < deadline:
-        await asyncio.sleep(0.5)
-        left = await _children_left(here)
-    left += await _identities_left(here)
-    left += [*await proofs.schemas_left(here), *await proofs.secrets_left(here)]
-    if VHOST in samples:
-        left += await bus.left(here)
-    if left:
-        raise Surprise(f"left behind: {', '.join(left)}")
-    console.print(
-        "\nDeleted: no order, no child, and nothing of theirs is left in Keystone, OpenBao, MariaDB or RabbitMQ."
-    )
-
-
-async def _children_left(here: Stack) -> list[str]:
-    kinds = ["projects", "users", "groups", "domains", "services", "endpoints"]
-    kinds += ["roles", "roleassignments", "applicationcredentials"]
-    resources = [f"{kind}.openstack.k-orc.cloud" for kind in kinds]
-    resources += ["secrets", "pushsecrets.external-secrets.io", "externalsecrets.external-secrets.io"]
-    resources += ["databases.k8s.mariadb.com", "vaultdynamicsecrets.generators.external-secrets.io"]
-    resources += [f"{kind}.rabbitmq.com" for kind in ("vhosts", "users", "permissions")]
-    return [
-        f"{resource} {raw['metadata']['namespace']}/{raw['metadata']['name']}"
-        for resource in resources
-        for namespace in NAMESPACES
-        for raw in await kube.items(here, "management", resource, namespace)
-        if any(label.startswith(MARKS) for label in raw["metadata"].get("labels") or {})
-    ]
-
-
-async def _identities_left(here: Stack) -> list[str]:
-    async with KeystoneAPI(here) as keystone:
-        names = {sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, PROJECT)}
-        names |= {sample.body["spec"]["account"]["project"]["name"] for sample in (SERVICE, ACCOUNT)}
-        left = [f"project {name}" for name in names if await keystone.projects(name=name)]
-        left += [f"user {name}" for name in (SERVICE.name, USER.name, ACCOUNT.name) if await keystone.users(name=name)]
-        return left + [f"service {name}" for name in (SERVICE.name, ACCOUNT.name) if await keystone.services(name=name)]
 
 
 def _next_steps(console: Console, here: Stack) -> None:
@@ -178,7 +153,7 @@ def _next_steps(console: Console, here: Stack) -> None:
             query = quote(f'ExecutionStatus="Running" AND OrderReady="{ready}"')
             console.print(f"\nThe orders {title}, in the Temporal UI:\n")
             console.print(f"  {ui}/namespaces/default/workflows?query={query}", soft_wrap=True)
-    console.print("\nIn another terminal, and then go on with docs/tutorials/tenant.md:\n")
+    console.print("\nRun these commands in another terminal, and then follow docs/tutorials/tenant.md:\n")
     for line in (
         f'eval "$(.venv/bin/python -m deploy.local env{instance})"',
         "c5c3-orders list",
@@ -202,7 +177,7 @@ def main() -> int:
     try:
         asyncio.run(demonstrate(args.instance, once=args.once))
     except (PartError, Surprise) as error:
-        print(f"error: {error}", file=sys.stderr)
+        print(f"\nerror: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         print(f"\n{INTERRUPTED}", file=sys.stderr)

@@ -10,7 +10,6 @@ import amqp
 from deploy.local.demo.orders import VHOST
 from deploy.local.demo.proofs import Surprise, delivered
 from deploy.local.part import Stack
-from deploy.local.parts import openbao, rabbitmq
 
 
 def connection(url: str) -> amqp.Connection:
@@ -37,21 +36,3 @@ async def round_trip(here: Stack) -> str:
     if await asyncio.to_thread(send_and_receive) != "hello":
         raise Surprise(f"vhost {values['vhost']} has lost a message")
     return f"{values['username']} has sent and received 'hello' in vhost {values['vhost']}"
-
-
-async def left(here: Stack) -> list[str]:
-    """Returns the vhosts, users and backups that the order has left."""
-    in_broker = [
-        f"{kind.removesuffix('s')} {entry['name']}"
-        for kind in ("vhosts", "users")
-        for entry in await rabbitmq.request(here, "GET", f"/{kind}")
-        if entry["name"].startswith(VHOST.name)
-    ]
-    listed = await asyncio.to_thread(
-        openbao.connection(here).client().list, "kv-v2/metadata/openstack/rabbitmq/openstack"
-    )
-    return in_broker + [
-        f"OpenBao entry {entry}"
-        for entry in (listed or {}).get("data", {}).get("keys", [])
-        if entry.startswith(VHOST.name)
-    ]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
+import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -13,22 +13,29 @@ import yaml
 from rich.console import Group
 
 from deploy.local import kube
-from deploy.local.api import Api
-from deploy.local.part import Stack
+from deploy.local.api import ApiError
+from deploy.local.part import PartError, Stack
 from deploy.local.parts.operator import TARGET
 from worker.cli.listing.table import Table
+from workflows.api.requests import RESYNC_REQUESTED
+from workflows.reconcile.naming import child_prefix, order_named
+from workflows.reconcile.order import OrderRef
 
 SAMPLES = Path(__file__).parents[2] / "samples"
 
 
 @dataclass(frozen=True)
 class Sample:
-    """An order from deploy/samples, its cluster, and the expected reason of each condition."""
+    """An order from deploy/samples, its cluster, and the expected reason of each condition.
+
+    refusal  explains an order that is refused on purpose. The order's own message would advise a remedy
+    """
 
     cluster: str
     file: str
     reasons: tuple[tuple[str, str], ...]
     document: int = 0
+    refusal: str = ""
 
     @cached_property
     def body(self) -> dict[str, Any]:
@@ -50,27 +57,71 @@ class Sample:
     def name(self) -> str:
         return str(self.body["metadata"]["name"])
 
-    async def place(self, here: Stack) -> None:
-        await kube.apply(here, self.cluster, [self.body])
+    @property
+    def ref(self) -> OrderRef:
+        cluster = TARGET if self.cluster == "target" else ""
+        return OrderRef(kind=self.kind, cluster=cluster, namespace=self.namespace, name=self.name)
+
+    @property
+    def stem(self) -> str:
+        """The name with its hash, as in the names of the order's entries in OpenBao and RabbitMQ."""
+        return child_prefix(self.ref, "").rstrip("-")
+
+    @property
+    def project_name(self) -> str:
+        """The project of a KeystoneProject or a KeystoneService."""
+        spec = self.body["spec"]
+        if "account" in spec:
+            return str(spec["account"]["project"]["name"])
+        return str(spec.get("projectName", self.name))
+
+    @property
+    def schema(self) -> str:
+        return str(self.body["spec"].get("databaseName", self.name.replace("-", "_")))
+
+    def owns(self, child: dict[str, Any]) -> bool:
+        labels = child["metadata"].get("labels") or {}
+        return order_named(self.kind, labels, at_home=self.kind == "KeystoneService") == self.ref
+
+    async def place(self, here: Stack, body: dict[str, Any] | None = None) -> None:
+        """Applies the sample, or `body` in its place."""
+        body = body or self.body
+        if await self.read(here):  # an apply would keep the fields that a user has added
+            change = [{"op": "replace", "path": "/spec", "value": body["spec"]}]
+            await self._request(here, "PATCH", change, "application/json-patch+json")
+        await kube.apply(here, self.cluster, [body])
 
     async def read(self, here: Stack) -> dict[str, Any]:
         return await kube.get(here, self.cluster, f"{self.plural}.c5c3.io", self.namespace, self.name) or {}
 
+    async def patch(self, here: Stack, change: dict[str, Any]) -> None:
+        await self._request(here, "PATCH", change, "application/merge-patch+json")
+
+    async def resync(self, here: Stack) -> None:
+        await self.patch(here, {"metadata": {"annotations": {RESYNC_REQUESTED: secrets.token_hex(4)}}})
+
     async def delete(self, here: Stack) -> None:
         """Deletes the order with everything that it has made, so that the sample can be placed again."""
-        if not await self.read(here):
-            return
-        if self.body["spec"].get("deletionPolicy") == "Retain":
-            spec = {**self.body["spec"], "deletionPolicy": "Delete"}
-            await kube.apply(here, self.cluster, [{**self.body, "spec": spec}])
+        if "deletionPolicy" in self.body["spec"]:
+            await self.patch(here, {"spec": {"deletionPolicy": "Delete"}})
+        await self._request(here, "DELETE", None, "application/json")
 
-        def send() -> None:
-            api = Api(kube.kubeconfig(here, self.cluster))
-            api.call("DELETE", f"/apis/c5c3.io/v1alpha1/namespaces/{self.namespace}/{self.plural}/{self.name}")
-
-        await asyncio.to_thread(send)
+    async def _request(self, here: Stack, method: str, body: Any, content_type: str) -> None:
+        """Does nothing if the order does not exist."""
+        path = f"/apis/c5c3.io/v1alpha1/namespaces/{self.namespace}/{self.plural}/{self.name}"
+        try:
+            await kube.call(here, self.cluster, method, path, body, content=content_type)
+        except ApiError as error:
+            if error.code != 404:
+                raise PartError(f"{self.ref.workflow_id} cannot be changed: {error}") from None
 
     def settled(self, live: dict[str, Any]) -> bool:
+        """True if the status is about the present spec, and has the expected reasons."""
+        ready = condition(live, "Ready")
+        if not ready or ready.get("observedGeneration") != live["metadata"]["generation"]:
+            return False
+        if ready["status"] != "True" and not self.refusal:
+            return False
         return all(condition(live, type_).get("reason") == reason for type_, reason in self.reasons)
 
     def shown_condition(self, live: dict[str, Any]) -> dict[str, Any]:
@@ -85,7 +136,12 @@ class Sample:
 PROJECTS = (
     Sample("management", "keystoneproject.yaml", (("ProjectReady", "ProjectProvisioned"),)),
     Sample("target", "keystoneproject-target.yaml", (("ProjectReady", "ProjectProvisioned"),)),
-    Sample("management", "keystoneproject-refused.yaml", (("ProjectReady", "ProjectCollision"),)),
+    Sample(
+        "management",
+        "keystoneproject-refused.yaml",
+        (("ProjectReady", "ProjectCollision"),),
+        refusal="Refused on purpose: the plane reserves this project's name.",
+    ),
 )
 SERVICE = Sample(
     "management",
@@ -112,6 +168,28 @@ ACCOUNT = Sample("management", "openstack-service.yaml", SERVICE.reasons, 0)
 DATABASE = Sample("management", "openstack-service.yaml", _DELIVERED, 1)
 VHOST = Sample("management", "openstack-service.yaml", (("VhostReady", "VhostProvisioned"), _DELIVERED[1]), 2)
 WHOLE_SERVICE = (ACCOUNT, DATABASE, VHOST)
+ALL = (*PROJECTS, *TENANT, PEOPLE, SERVICE, *DATABASES, *WHOLE_SERVICE)
+
+
+async def orders_that_refer_to(here: Stack, samples: Sequence[Sample]) -> list[OrderRef]:
+    """Returns the roles and credentials that would hold the deletion of these samples, including other samples."""
+    holders = []
+    for sample in samples:
+        kinds = ["KeystoneApplicationCredential", "KeystoneRoleAssignment"]
+        if sample.kind == "KeystoneUser":
+            references = {"userRef": {"name": sample.name}}
+        elif sample.kind == "KeystoneProject":
+            references = {"projectRef": {"name": sample.name}}
+        elif sample is ROLE:
+            references = {field: sample.body["spec"][field] for field in ("userRef", "projectRef")}
+            kinds.remove(sample.kind)
+        else:
+            continue
+        for kind in kinds:
+            for order in await kube.items(here, sample.cluster, f"{kind}s.c5c3.io", sample.namespace):
+                if references.items() <= order["spec"].items():
+                    holders.append(sample.ref.model_copy(update={"kind": kind, "name": order["metadata"]["name"]}))
+    return list(dict.fromkeys(holders))
 
 
 def condition(live: dict[str, Any], type_: str) -> dict[str, Any]:
@@ -129,6 +207,8 @@ def table(samples: Sequence[Sample], objects: Sequence[dict[str, Any]], width: i
         if sample.cluster == "target":
             place += f"@{TARGET}"
         message = "" if ready == "True" else shown.get("message", "")
+        if sample.settled(live):
+            message = sample.refusal
         rows.append(
             {
                 "KIND": sample.kind,

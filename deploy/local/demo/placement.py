@@ -17,7 +17,7 @@ from rich.console import Console
 
 from deploy.local import kube, ports, processes
 from deploy.local.commands import run
-from deploy.local.demo.orders import ACCOUNT, CREDENTIAL, PROJECT
+from deploy.local.demo.orders import ACCOUNT, CREDENTIAL, PROJECT, WHOLE_SERVICE
 from deploy.local.demo.proofs import PATIENCE, Surprise, delivered, openstack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Process, Stack
@@ -52,7 +52,8 @@ async def order(here: Stack, *, vhost: bool) -> None:
     orders, pod = await asyncio.gather(printed(), printed("--env"))
     file.parent.mkdir(exist_ok=True)
     file.write_text(pod)
-    await kube.apply(here, "management", list(yaml.safe_load_all(orders)))
+    for sample, body in zip(WHOLE_SERVICE, yaml.safe_load_all(orders), strict=False):
+        await sample.place(here, body)
 
 
 async def prepare(here: Stack) -> None:

@@ -18,7 +18,6 @@ from deploy.local import kube
 from deploy.local.commands import run
 from deploy.local.demo.orders import (
     CREDENTIAL,
-    DATABASE,
     DATABASES,
     PEOPLE,
     PROJECT,
@@ -29,7 +28,7 @@ from deploy.local.demo.orders import (
 )
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
-from deploy.local.parts import mariadb, openbao, temporal
+from deploy.local.parts import temporal
 from deploy.local.parts.keystone import authority_pair
 from deploy.local.provide import venvs
 from deploy.local.services import reachable
@@ -46,10 +45,13 @@ async def projects(console: Console, here: Stack) -> None:
     console.print("\nAs Keystone's own API shows it:")
     async with KeystoneAPI(here) as keystone:
         for sample in PROJECTS:
-            name = sample.body["spec"].get("projectName") or sample.name
-            rows = await keystone.projects(name=name)
+            name = sample.project_name
+            rows = await keystone.projects(name, "default")
             status = (await sample.read(here)).get("status") or {}
             wanted = [status["projectID"]] if "projectID" in status else []
+            if sample.refusal and rows and not wanted:  # a service may have ordered the reserved name
+                console.print(f"  {name:16} exists, and the refused order has not got it")
+                continue
             if [row["id"] for row in rows] != wanted:
                 raise Surprise(f"Keystone has {len(rows)} projects named {name!r}, ids {[row['id'] for row in rows]}")
             shown_as = f"id {rows[0]['id']}, domain {rows[0]['domain_id']}" if rows else "no such project"
@@ -116,7 +118,7 @@ async def _rotate(console: Console, here: Stack, sample: Sample) -> None:
     if until := (await sample.read(here))["status"].get("previousCredentialDeleteAt"):
         console.print(f"  rotated by an earlier run: the next rotation would wait until {until}")
         return
-    await client.get_workflow_handle(f"{sample.kind}:{sample.namespace}/{sample.name}").execute_update("rotate")
+    await client.get_workflow_handle(sample.ref.workflow_id).execute_update("rotate")
     deadline = time.monotonic() + PATIENCE
     while (after := await _clouds_yaml(here, sample)) == before:
         if time.monotonic() > deadline:
@@ -164,33 +166,6 @@ async def databases(console: Console, here: Stack) -> None:
     console.print(f"  refreshed: {DATABASES[0].name} now logs in as {refreshed['username']}")
 
 
-async def schemas_left(here: Stack) -> list[str]:
-    """Returns the schemas and users that the orders left in MariaDB, queried as root."""
-    names = [
-        sample.body["spec"].get("databaseName") or sample.name.replace("-", "_") for sample in (*DATABASES, DATABASE)
-    ]
-    root = {"username": "root", "password": await asyncio.to_thread(mariadb.root_password, here)}
-    schemas = await _sql(here, root, "SELECT schema_name FROM information_schema.schemata")
-    users = await _sql(here, root, "SELECT user FROM mysql.user WHERE user LIKE 'v-%%order%%'")
-    return [f"schema {row[0]}" for row in schemas if row[0] in names] + [f"SQL user {row[0]}" for row in users]
-
-
-async def secrets_left(here: Stack) -> list[str]:
-    """Returns the orders' roles and backups that remain in OpenBao, queried as root."""
-    bao = openbao.connection(here).client()
-
-    def work() -> list[str]:
-        roles = (bao.list("database/mariadb/roles") or {}).get("data", {}).get("keys", [])
-        left = [f"OpenBao role {role}" for role in roles if role.startswith("order.")]
-        place = f"kv-v2/metadata/openstack/keystone/{SERVICE.namespace}/{SERVICE.name}/service-accounts/credentials"
-        tenants = f"kv-v2/metadata/openstack/keystone/{USER.body['spec']['controlPlaneRef']['namespace']}"
-        folders = (bao.list(tenants) or {}).get("data", {}).get("keys", [])
-        left += [f"OpenBao entry {tenants}/{name}" for name in folders if name.startswith((USER.name, CREDENTIAL.name))]
-        return left + ([f"OpenBao entry {place}"] if bao.read(place) else [])
-
-    return await asyncio.to_thread(work)
-
-
 async def delivered(here: Stack, sample: Sample) -> dict[str, str]:
     secret = await kube.get(here, sample.cluster, "secrets", sample.namespace, f"{sample.name}-credentials")
     data = (secret or {}).get("data") or {}
@@ -201,7 +176,7 @@ async def _refresh(here: Stack, sample: Sample) -> None:
     """Forces a refresh by changing an annotation on the ExternalSecret."""
     externals = "externalsecrets.external-secrets.io"
     for raw in await kube.items(here, "management", externals, sample.body["spec"]["controlPlaneRef"]["namespace"]):
-        if (raw["metadata"].get("labels") or {}).get("c5c3.io/mariadbdatabase-name") == sample.name:
+        if sample.owns(raw):
             meta = raw["metadata"]
             mark = {"metadata": {"annotations": {"force-sync": secrets.token_hex(4)}}}
             await kube.patch(here, "management", externals, meta["namespace"], meta["name"], mark)
@@ -209,8 +184,8 @@ async def _refresh(here: Stack, sample: Sample) -> None:
 
 async def _sql(here: Stack, login: dict[str, str], *statements: str) -> list[Any]:
     """Runs the statements with this login and returns the rows of the last one."""
-    where = reachable(here, f"{login['host']}:{login['port']}") if "host" in login else ""
-    host, _, port = (where or f"127.0.0.1:{here.ports['mariadb']}").rpartition(":")
+    where = reachable(here, f"{login['host']}:{login['port']}")
+    host, _, port = where.rpartition(":")
 
     def work() -> list[Any]:
         with (
@@ -219,7 +194,7 @@ async def _sql(here: Stack, login: dict[str, str], *statements: str) -> list[Any
                 port=int(port),
                 user=login["username"],
                 password=login["password"],
-                database=login.get("database"),
+                database=login["database"],
                 autocommit=True,
             ) as connection,
             connection.cursor() as cursor,

@@ -46,14 +46,6 @@ TENANTS_TERMINAL = {"OS_CLIENT_CONFIG_FILE": "", "COLUMNS": "88"}
 """A tenant has no administrator's clouds.yaml. The site shows 88 columns without scrolling."""
 RUN_BY_OTHER_TESTS = {TUTORIAL, TUTORIAL.with_name("service.md"), *ORDER_KINDS, HOW_TO / "take-access-away.md"}
 PAGES = [page for page in pages() if steps(page) and page not in RUN_BY_OTHER_TESTS]
-DEMONSTRATION = (
-    *orders.PROJECTS,
-    orders.SERVICE,
-    *orders.TENANT,
-    orders.PEOPLE,
-    *orders.DATABASES,
-    *orders.WHOLE_SERVICE,
-)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
@@ -76,7 +68,7 @@ async def service_owner(real_stack: Stage, tmp_path_factory: pytest.TempPathFact
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
 async def demonstration(real_stack: Stage) -> AsyncIterator[None]:
     """Places the orders of `make demo`, and deletes them afterwards."""
-    async with placed(real_stack, DEMONSTRATION):
+    async with placed(real_stack, orders.ALL):
         yield
 
 

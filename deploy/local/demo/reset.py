@@ -1,0 +1,98 @@
+"""Takes back a user's changes to the samples, so that the demonstration can run again. Other orders are not touched."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+
+from rich.console import Console
+
+from deploy.local import kube
+from deploy.local.commands import run
+from deploy.local.demo import cleanup
+from deploy.local.demo.orders import Sample, orders_that_refer_to
+from deploy.local.demo.proofs import Surprise
+from deploy.local.keystone_api import KeystoneAPI
+from deploy.local.part import Stack
+from deploy.local.parts import temporal
+from deploy.local.parts.product import REPOSITORY
+from workflows.api.controlplane import PAUSED
+from workflows.api.lockout import Lockout
+
+_ORDERS_TAG = "c5c3-order-"
+
+
+async def reset(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
+    """Afterwards each sample is absent or served, and can be placed. `Sample.place` replaces an edited spec."""
+    await _unpause(console, here, samples)
+    await _undo_revocations(console, here, samples)
+    await _finish_deletions(console, here, samples)
+    for sample in samples:
+        if sample.kind == "KeystoneProject" and not sample.refusal:
+            await _delete_retained_project(console, here, sample)
+
+
+async def _unpause(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
+    """Includes the samples' planes, because a plane's pause holds for all its orders."""
+    places = set()
+    for sample in samples:
+        plane = sample.body["spec"]["controlPlaneRef"]
+        places.add(("management", "controlplanes.c5c3.io", plane["namespace"], plane["name"]))
+        places.add((sample.cluster, f"{sample.plural}.c5c3.io", sample.namespace, sample.name))
+    for cluster, resource, namespace, name in sorted(places):
+        live = await kube.get(here, cluster, resource, namespace, name)
+        if live and PAUSED in live["metadata"].get("annotations", {}):
+            console.print(f"Unpausing {live['kind']}:{namespace}/{name}.")
+            await kube.patch(here, cluster, resource, namespace, name, {"metadata": {"annotations": {PAUSED: None}}})
+
+
+async def _undo_revocations(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
+    tenants = {(sample.ref.cluster, sample.namespace) for sample in samples}
+    leases = await kube.items(here, "management", "leases.coordination.k8s.io", selector="c5c3.io/lockout")
+    commands = {
+        lockout.undo_command
+        for lockout in map(Lockout.of, leases)
+        if lockout and not lockout.undo and (lockout.cluster, lockout.namespace) in tenants
+    }
+    for command in sorted(commands):
+        console.print(f"Running `{command}`.")
+        _, *arguments = command.split()
+        await run(
+            *(sys.executable, "-m", "worker.cli", *arguments, "--yes"),
+            *(f"--kubeconfig={kube.kubeconfig(here, 'management')}", f"--temporal-address={temporal.address(here)}"),
+            cwd=REPOSITORY,
+            remedy=f"run `{command}` yourself",
+        )
+
+
+async def _finish_deletions(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
+    """A deleted user, project or role waits for the orders that use it, so those samples are deleted too."""
+    deleted = [sample for sample in samples if "deletionTimestamp" in (await sample.read(here)).get("metadata", {})]
+    if not deleted:
+        return
+    by_ref = {sample.ref: sample for sample in samples}
+    holders = await orders_that_refer_to(here, deleted)
+    names = ", ".join(sample.ref.workflow_id for sample in deleted)
+    if others := [ref.workflow_id for ref in holders if ref not in by_ref]:
+        raise Surprise(f"the deletion of {names} waits for your {', '.join(others)}: delete that too")
+    console.print(f"Finishing the deletion of {names}.")
+    await cleanup.delete(here, [*deleted, *(by_ref[ref] for ref in holders)])
+
+
+async def _delete_retained_project(console: Console, here: Stack, sample: Sample) -> None:
+    """Deletes the project of a deleted sample, because the next order would collide with it."""
+    live = await sample.read(here)
+    collides = sample.shown_condition(live).get("reason") == "ProjectCollision"
+    if live and not collides:
+        return
+    # K-ORC has an object for each project that an order has made or uses.
+    children = await kube.items(here, "management", "projects.openstack.k-orc.cloud")
+    used = {child.get("status", {}).get("id") for child in children if not sample.owns(child)}
+    async with KeystoneAPI(here) as keystone:
+        for project in await keystone.projects(sample.project_name, "default"):
+            was_ordered = any(tag.startswith(_ORDERS_TAG) for tag in project["tags"])
+            if was_ordered and project["id"] not in used:
+                console.print(f"Deleting the project {project['name']}, which its deleted sample has retained.")
+                await keystone.delete("projects", project["id"])
+                if collides:
+                    await sample.resync(here)
