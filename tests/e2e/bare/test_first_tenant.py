@@ -1,6 +1,6 @@
 """docs/tutorials/platform.md with only Kubernetes, K-ORC with the RoleAssignment stand-in, and Keystone.
 
-`run` and the page's commands come from an installed wheel. The second test replaces `run` by the chart with an external
+`run` and the page's commands come from an installed wheel. One test replaces `run` by the chart with an external
 Temporal, and gives the product only the chart's rights.
 """
 
@@ -26,6 +26,7 @@ from deploy.local import kube, stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import PartError
 from deploy.local.parts import external_plane, keystone, temporal
+from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support import shown
 from tests.support.audit import Audit, writes
@@ -35,6 +36,7 @@ from tests.support.deploy.installed import SYSTEM, Installed
 from tests.support.pages import blocks
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.fixtures import instance
+from tests.support.stack.people import editor
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import Stage, until
 from tests.support.standalone import Run
@@ -202,6 +204,7 @@ async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_
     async with person.running() as first:
         await first.ready()
         await first.logs("serving orders from task queue c5c3-orders")
+        assert "no ordered login" not in first.output
         await verifies_as_the_install_page_shows(person.shell())
         async with person.running("second") as second, person.with_tenant(tmp_path) as shell:
             await logs_in(stage, shell)
@@ -233,6 +236,52 @@ async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_
             await logs_in(stage, shell)
             await shell.run(f"! ({UNINSTALL.text})")  # it refuses while there are orders
         assert second.process.returncode == 0
+
+
+@asynccontextmanager
+async def without_role_assignments(stage):
+    """K-ORC 2.6.0 as it is released."""
+    here, name = stage.stack, "roleassignments.openstack.k-orc.cloud"
+    await stack.stop_part(here, "standin-roleassignment")
+    await stage.delete("management", CRDS, None, name)
+    await kube.wait(here, "management", CRDS, None, name, lambda crd: crd is None, 60)
+    try:
+        yield
+    finally:
+        await kube.apply(here, "management", load(ROOT / "deploy/local/crds/roleassignments.yaml"))
+        await kube.wait(here, "management", CRDS, None, name, kube.condition("Established"), 60)
+        await stack.start_part(here, "standin-roleassignment")
+
+
+async def test_readmes_trial_names_a_korc_without_roles_and_works_twice_with_a_newer_one(person, tmp_path):
+    stage, readme = person.stage, ROOT / "README.md"
+    *_, connect, order = blocks(readme, "sh")
+    clean_up = "kubectl delete namespace books"
+    assert f"`{clean_up}`" in readme.read_text()
+    assert connect.text.endswith(START.text)
+    async with administrator(stage) as admin:
+        shell = person.shell(OS_CLIENT_CONFIG_FILE=saved(tmp_path, admin=admin.cloud()))
+        await shell.run(connect.text.removesuffix(START.text) + "kubectl create namespace books")
+        async with without_role_assignments(stage), person.running() as run, editor(stage, "books") as tenant:
+            await run.ready()
+            await shell.run("c5c3-orders wait controlplane/mine -n my-cloud")
+            selftest = await person.shell(**tenant).run("! c5c3-orders selftest -n books --plane my-cloud/mine")
+            assert "not Ready after" not in selftest
+            assert "are gone" in selftest
+            for output in (run.output, await shell.run("c5c3-orders doctor"), selftest):
+                assert "no ordered login can work" in output
+                assert "K-ORC v3.0-pre1" in output
+
+        async with person.running() as run:
+            await run.ready()
+            for _ in range(2):
+                await shell.run(f"cd {tmp_path}\n{order.text}")
+                login = tmp_path / "books-clouds.yaml"
+                assert login.stat().st_mode & 0o077 == 0
+                assert (await stage.keystone.login_with(login.read_text(), "books"))["project"]["name"] == "books"
+                await shell.run(clean_up)
+                assert await stage.keystone.projects(name="books") == []
+            await shell.follow([DELETE_PLANE])
 
 
 async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_other_right(person, helm, tmp_path):

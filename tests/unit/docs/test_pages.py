@@ -43,12 +43,11 @@ def test_shell_blocks_are_tagged_sh_and_exclusions_give_a_reason(page: Path) -> 
     assert all(block.excused is None or len(block.excused) > 15 for block in blocks(page, "sh"))
 
 
-def test_the_readme_links_every_page_of_the_manual() -> None:
+def test_the_index_links_every_page_of_the_manual() -> None:
     """In the repository, the site's menu has no links. The design pages have an index of their own."""
     docs = ROOT / "docs"
-    only_for_the_site = {docs / "index.md", docs / "changelog.md", docs / "contributing.md"}
-    manual = set(docs.rglob("*.md")) - set(docs.glob("design/*.md")) - only_for_the_site
-    assert manual - {ROOT / link.partition("#")[0] for link in links(ROOT / "README.md")} == set()
+    manual = set(docs.rglob("*.md")) - set(docs.glob("design/*.md")) - {docs / "index.md"}
+    assert manual - {docs / link.partition("#")[0] for link in links(docs / "index.md")} == set()
 
 
 def test_sphinx_build_has_no_warning(tmp_path: Path) -> None:
