@@ -59,7 +59,7 @@ class Part:
     asked_for: bool = False
 
     def why_skipped(self, stack: Stack) -> str:
-        """Returns the reason if this instance does without the part. Its dependents start all the same."""
+        """Returns the reason if this instance does without the part. Its dependents still start."""
         return ""
 
     async def prepare(self, stack: Stack) -> None:
