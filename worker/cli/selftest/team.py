@@ -91,9 +91,9 @@ class Team:
 
     async def _check_korc(self, unready: Sequence[Order]) -> None:
         """Raises NotDone if K-ORC cannot grant roles. The reason alone is no proof, because an outage has it too."""
-        has_failed = any(order.reason == "RoleAssignmentError" for order in unready)
-        if has_failed and await self._cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
-            raise NotDone(binding.NO_LOGINS, more=[f"Install {binding.NEEDED_KORC}."])
+        for order in unready:
+            if order.reason == "RoleAssignmentError" and await self._cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
+                raise NotDone(_cause(order), more=[f"Install {binding.NEEDED_KORC}. Until then, {binding.NO_LOGINS}."])
 
     async def _create(self, manifest: Object) -> None:
         ref = OrderRef(kind=manifest["kind"], cluster="", **manifest["metadata"])
