@@ -80,3 +80,10 @@ async def test_demonstration_passes_after_own_orders_deletions_and_edits(name):
     await stack.up(name, ("management",))
     left = await play(name, "kubectl get kssvc,mariadbdatabase,ksappcred -A -o jsonpath='{.items[*].metadata.name}'")
     assert left.split() == ["glance", "glance-db", "backup", "shop-app"]
+
+
+async def test_demonstration_waits_for_a_deleted_namespace_with_a_paused_sample(name):
+    await demonstrate(name)
+    await play(name, "c5c3-orders pause kssvc/reports -n team-b; kubectl delete namespace team-b --wait=false")
+    await stack.down(name)
+    assert "Waiting until the deleted namespace team-b is gone" in await demonstrate(name, "--once")

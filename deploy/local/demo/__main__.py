@@ -33,7 +33,7 @@ from deploy.local.demo.orders import (
     table,
 )
 from deploy.local.demo.proofs import Surprise
-from deploy.local.demo.reset import reset
+from deploy.local.demo.reset import reset, wait_for_deleted_namespaces
 from deploy.local.environment import INTERRUPTED
 from deploy.local.part import PartError, Stack
 from deploy.local.parts.rabbitmq import has_broker
@@ -51,14 +51,17 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     has_run_before = processes.log_path(here, "watcher").exists()
     with progress.visible():
         await preflight.run(progress, here)
-        await stack.up(instance, progress=progress, also=("worker", "watcher"))
-        progress.note(f"the stack, the worker and the watcher are up after {time.monotonic() - began:.0f} s")
-        if has_run_before:  # the reset needs all parts
-            await stack.later(instance)
     all_samples = [sample for sample in ALL if sample is not VHOST or has_broker(here.home)]
     try:
-        if has_run_before:
-            await reset(console, here, all_samples)
+        with progress.visible():
+            if has_run_before:
+                await stack.up(instance, ("management", "target"), progress)
+                await wait_for_deleted_namespaces(console, here, all_samples)
+            await stack.up(instance, progress=progress, also=("worker", "watcher"))
+            progress.note(f"the stack, the worker and the watcher are up after {time.monotonic() - began:.0f} s")
+            if has_run_before:
+                await stack.later(instance)  # the reset needs all parts
+                await reset(console, here, all_samples)
         await _show(console, here, progress)
         if once:
             await cleanup.take_back(console, here, all_samples)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -17,7 +16,6 @@ from deploy.local.api import ApiError
 from deploy.local.part import PartError, Stack
 from deploy.local.parts.operator import TARGET
 from worker.cli.listing.table import Table
-from workflows.api.requests import RESYNC_REQUESTED
 from workflows.reconcile.naming import child_prefix, order_named
 from workflows.reconcile.order import OrderRef
 
@@ -94,16 +92,10 @@ class Sample:
     async def read(self, here: Stack) -> dict[str, Any]:
         return await kube.get(here, self.cluster, f"{self.plural}.c5c3.io", self.namespace, self.name) or {}
 
-    async def patch(self, here: Stack, change: dict[str, Any]) -> None:
-        await self._request(here, "PATCH", change, "application/merge-patch+json")
-
-    async def resync(self, here: Stack) -> None:
-        await self.patch(here, {"metadata": {"annotations": {RESYNC_REQUESTED: secrets.token_hex(4)}}})
-
     async def delete(self, here: Stack) -> None:
         """Deletes the order with everything that it has made, so that the sample can be placed again."""
         if "deletionPolicy" in self.body["spec"]:
-            await self.patch(here, {"spec": {"deletionPolicy": "Delete"}})
+            await self._request(here, "PATCH", {"spec": {"deletionPolicy": "Delete"}}, "application/merge-patch+json")
         await self._request(here, "DELETE", None, "application/json")
 
     async def _request(self, here: Stack, method: str, body: Any, content_type: str) -> None:
@@ -214,7 +206,7 @@ def table(samples: Sequence[Sample], objects: Sequence[dict[str, Any]], width: i
                 "KIND": sample.kind,
                 "ORDER": place,
                 "READY": ready,
-                "REASON": shown.get("reason", "-"),
+                "REASON": shown.get("reason", "-") if live else "(deleted)",
                 "MESSAGE": message,
             }
         )

@@ -4,22 +4,41 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 
 from rich.console import Console
 
-from deploy.local import kube
+from deploy.local import kube, stack
+from deploy.local.api import ApiError
 from deploy.local.commands import run
 from deploy.local.demo import cleanup
 from deploy.local.demo.orders import Sample, orders_that_refer_to
 from deploy.local.demo.proofs import Surprise
 from deploy.local.keystone_api import KeystoneAPI
-from deploy.local.part import Stack
+from deploy.local.part import PartError, Stack
 from deploy.local.parts import temporal
 from deploy.local.parts.product import REPOSITORY
 from workflows.api.controlplane import PAUSED
 from workflows.api.lockout import Lockout
 
 _ORDERS_TAG = "c5c3-order-"
+
+
+async def wait_for_deleted_namespaces(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
+    """Runs once the API servers are up, because the other parts cannot create objects in a terminating namespace."""
+    for cluster, name in sorted({(sample.cluster, sample.namespace) for sample in samples}):
+        if _is_not_terminating(await kube.get(here, cluster, "namespaces", None, name)):
+            continue
+        console.print(f"Waiting until the deleted namespace {name} is gone.")
+        with suppress(PartError):  # the deletion needs the controllers, and they start in spite of that failure
+            await stack.up(here.instance, also=("worker", "watcher"))
+            await stack.later(here.instance)
+        await _unpause(console, here, samples)
+        await kube.wait(here, cluster, "namespaces", None, name, _is_not_terminating, cleanup.PATIENCE)
+
+
+def _is_not_terminating(namespace: kube.Object | None) -> bool:
+    return namespace is None or "deletionTimestamp" not in namespace["metadata"]
 
 
 async def reset(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
@@ -68,15 +87,15 @@ async def _undo_revocations(console: Console, here: Stack, samples: Sequence[Sam
 async def _finish_deletions(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
     """A deleted user, project or role waits for the orders that use it, so those samples are deleted too."""
     deleted = [sample for sample in samples if "deletionTimestamp" in (await sample.read(here)).get("metadata", {})]
-    if not deleted:
-        return
     by_ref = {sample.ref: sample for sample in samples}
-    holders = await orders_that_refer_to(here, deleted)
-    names = ", ".join(sample.ref.workflow_id for sample in deleted)
-    if others := [ref.workflow_id for ref in holders if ref not in by_ref]:
-        raise Surprise(f"the deletion of {names} waits for your {', '.join(others)}: delete that too")
-    console.print(f"Finishing the deletion of {names}.")
-    await cleanup.delete(here, [*deleted, *(by_ref[ref] for ref in holders)])
+    holders = []
+    for sample in deleted:
+        refs = await orders_that_refer_to(here, [sample])
+        if others := ", ".join(ref.workflow_id for ref in refs if ref not in by_ref):
+            raise Surprise(f"the deletion of {sample.ref.workflow_id} waits for your {others}: delete that too")
+        console.print(f"Finishing the deletion of {sample.ref.workflow_id}.")
+        holders += [by_ref[ref] for ref in refs]
+    await cleanup.delete(here, [*deleted, *holders])
 
 
 async def _delete_retained_project(console: Console, here: Stack, sample: Sample) -> None:
@@ -94,5 +113,10 @@ async def _delete_retained_project(console: Console, here: Stack, sample: Sample
             if was_ordered and project["id"] not in used:
                 console.print(f"Deleting the project {project['name']}, which its deleted sample has retained.")
                 await keystone.delete("projects", project["id"])
-                if collides:
-                    await sample.resync(here)
+    # A colliding order would trust its probe of the name for two more minutes.
+    for probe in filter(sample.owns, children):
+        if probe["spec"]["managementPolicy"] == "unmanaged":
+            meta = probe["metadata"]
+            path = f"/apis/{probe['apiVersion']}/namespaces/{meta['namespace']}/projects/{meta['name']}"
+            with suppress(ApiError):  # the order may just have deleted it
+                await kube.call(here, "management", "DELETE", path)
