@@ -25,7 +25,7 @@ GB = 1000**3
 # docs/measured.md has the measurements behind these three.
 MEMORY = 4 * GB
 DISK_WITHOUT_BUILDS = 2 * GB
-DISK_PER_PACKAGE = 1_400_000
+DISK_PER_PACKAGE = 1_500_000
 _PYPI = "PyPI"
 _VENVS = {"keystone": "keystone", "openstack": "external-plane", "placement": "standin-kubelet"}
 """Each environment, and the part that uses it."""

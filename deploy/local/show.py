@@ -25,12 +25,16 @@ class Shown:
         self._console = console
         self._began = self._printed_at = time.monotonic()
         self._busy: dict[str, tuple[str, str]] = {}
+        self._finished: set[tuple[str, str]] = set()
         self._held: list[Text] = []
         self._is_visible = False
 
     def __call__(self, part: str, state: str, detail: str) -> None:
         if state in FINISHED:
             self._busy.pop(part, None)
+            if (part, state) in self._finished:  # `up` may run twice
+                return
+            self._finished.add((part, state))
             self._held.append(self._line(part, Text.assemble((state, FINISHED[state]), detail and f": {detail}")))
         else:
             self._busy[part] = (state, detail)

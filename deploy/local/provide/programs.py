@@ -103,7 +103,7 @@ PROGRAMS = {
     "controllers": Program(
         "kubernetes",
         "./controllers",
-        packages=40,
+        packages=80,
         published=Published(
             KUBERNETES,
             "bin/kube-controller-manager",

@@ -15,7 +15,7 @@ def test_each_part_gets_one_line_and_none_while_the_progress_is_hidden():
     out = io.StringIO()
     progress = show.Shown(Console(file=out))
     with progress.visible():
-        for state in ("preparing", "waiting", "starting", "bootstrapping", "ready"):
+        for state in ("preparing", "waiting", "starting", "bootstrapping", "ready", "starting", "ready"):
             progress("etcd", state, "")
     progress("korc", "failed", "[no] space")
     assert lines(out) == [["etcd", "ready"]]
