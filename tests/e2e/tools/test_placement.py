@@ -160,4 +160,4 @@ async def test_the_services_tutorial_runs_in_one_shell_and_leaves_nothing(real_s
         assert await real_stack.keystone.services(type="placement") == []
         assert await real_stack.keystone.users(name="placement") == []
         assert await real_stack.keystone.projects(name="service-placement") == []
-        assert "schema placement_db" not in await proofs.schemas_left(here)
+        assert ("placement_db",) not in await asyncio.to_thread(mariadb.execute, here, ("SHOW DATABASES", ()))
