@@ -23,6 +23,8 @@ async def create(folder: Path) -> None:
     python = folder / "bin" / "python"
     if python.exists() and (folder / "bin" / "pip").exists():
         return
+    if any(folder.glob("*")) and not (folder / "pyvenv.cfg").exists():  # --clear would delete its files
+        raise PartError(f"{folder} is not a virtual environment: move it away, and run this again")
     venv = (sys.executable, "-m", "venv", "--clear", folder)
     if importlib.util.find_spec("ensurepip"):
         await run(*venv, remedy=_REMEDY)

@@ -80,3 +80,11 @@ def test_make_install_does_not_replace_a_foreign_command(tmp_path, monkeypatch):
     (tmp_path / "c5c3-orders").write_text("from pipx")
     with pytest.raises(OSError, match="c5c3-orders exists already"):
         install.install(tmp_path)
+
+
+def test_folder_that_is_no_virtual_environment_is_not_emptied(tmp_path):
+    (tmp_path / "README.md").touch()
+    made = run(sys.executable, "-m", "deploy.local.bootstrap", tmp_path)
+    assert os.listdir(tmp_path) == ["README.md"]
+    assert made.returncode == 1
+    assert "is not a virtual environment" in made.stderr
