@@ -5,6 +5,7 @@
   status                what runs, where, since when
   logs PART [-f]        the part's log
   env                   shell exports: eval "$(python -m deploy.local env)"
+  switchover [--lag S]  gives the plane's MariaDB another primary; its Service follows S seconds later
 
 Each takes --instance NAME (default: demo); instances run side by side. Everything is on 127.0.0.1 and in one folder,
 $C5C3_STACK_HOME or ~/.cache/c5c3-orders. To use existing services instead of starting them:
@@ -16,7 +17,8 @@ $C5C3_STACK_HOME or ~/.cache/c5c3-orders. To use existing services instead of st
 
 C5C3_STACK_TEMPORAL_SINCE=1.32 gives a new instance at least that version of Temporal's server.
 C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS name another K-ORC's program, and a file or folder with its CRDs.
-The instance keeps that K-ORC until `down --forget`.
+C5C3_STACK_MARIADB=replication or galera gives the plane of a new instance a MariaDB with several servers.
+The instance keeps that K-ORC and that MariaDB until `down --forget`.
 """
 
 from __future__ import annotations
@@ -28,8 +30,11 @@ import shlex
 import sys
 import time
 
-from deploy.local import preflight, processes, stack
+import pymysql
+
+from deploy.local import preflight, processes, stack, topology
 from deploy.local.part import PartError, Stack
+from deploy.local.parts import replicated
 from deploy.local.show import shown
 
 
@@ -70,12 +75,27 @@ def _env(instance: str) -> None:
         print(f"export {name}={shlex.quote(value)}")
 
 
+def _switch_over(instance: str, lag: float) -> None:
+    here = stack.existing(instance)
+    servers = topology.of_plane(here)
+    if servers is None:
+        raise PartError(f"the MariaDB of {instance} has one server: start a new instance with C5C3_STACK_MARIADB")
+    try:
+        print(f"{replicated.switch_over(here, servers)} is the primary", flush=True)
+        time.sleep(max(lag, 0))
+    except pymysql.MySQLError as error:
+        raise PartError(f"the switchover has failed: {error}. See `make status INSTANCE={instance}`") from None
+    finally:
+        servers.move_service(here)
+    print("the Service leads to it")
+
+
 def main() -> int:
     """Runs one command. An expected failure prints one sentence and returns 1."""
     parser = argparse.ArgumentParser(
         prog="python -m deploy.local", description=__doc__, formatter_class=argparse.RawTextHelpFormatter
     )
-    commands = parser.add_subparsers(dest="command", required=True, metavar="up|down|status|logs|env")
+    commands = parser.add_subparsers(dest="command", required=True, metavar="up|down|status|logs|env|switchover")
     common = argparse.ArgumentParser(add_help=False)
     common.add_argument("--instance", default=stack.DEFAULT, metavar="NAME")
     up = commands.add_parser("up", parents=[common])
@@ -87,6 +107,8 @@ def main() -> int:
     logs.add_argument("part")
     logs.add_argument("-f", "--follow", action="store_true")
     commands.add_parser("env", parents=[common])
+    switchover = commands.add_parser("switchover", parents=[common])
+    switchover.add_argument("--lag", type=float, default=0, metavar="SECONDS")
     args = parser.parse_args()
     try:
         if args.command == "up":
@@ -97,6 +119,8 @@ def main() -> int:
             return asyncio.run(_status(args.instance))
         elif args.command == "env":
             _env(args.instance)
+        elif args.command == "switchover":
+            _switch_over(args.instance, args.lag)
         else:
             part = stack.find(args.part).name
             file = processes.log_path(stack.existing(args.instance), part)

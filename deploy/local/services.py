@@ -9,19 +9,24 @@ from urllib.parse import urlsplit
 
 from deploy.local.part import Stack
 from deploy.local.parts import keystone, openbao
+from deploy.local.topology import of_plane, port_of_plane
 
 # The plane with a Managed Keystone, and its MariaDB. The Services are named after them.
 PLANE = "cp"
 PLANE_NAMESPACE = "openstack"
 MARIADB = "mariadb"
-MARIADB_SERVICE = f"{MARIADB}.{PLANE_NAMESPACE}.svc:3306"
+
+
+def mariadb_service(stack: Stack) -> str:
+    name = f"{MARIADB}-primary" if of_plane(stack) else MARIADB
+    return f"{name}.{PLANE_NAMESPACE}.svc:3306"
 
 
 def table(stack: Stack) -> dict[str, str]:
     """Service name and port -> local base URL, or host:port for protocols without URLs."""
     return {
         f"{PLANE}-keystone.{PLANE_NAMESPACE}.svc:5000": keystone.auth_url(stack).removesuffix("/v3"),
-        MARIADB_SERVICE: f"127.0.0.1:{stack.ports['mariadb']}",
+        mariadb_service(stack): f"127.0.0.1:{port_of_plane(stack)}",
         f"{openbao.SERVICE_NAME}:8200": openbao.url(stack),
     }
 

@@ -21,7 +21,7 @@ from weakref import WeakKeyDictionary
 
 import psutil
 
-from deploy.local import ports, processes
+from deploy.local import ports, processes, topology
 from deploy.local.files import alone
 from deploy.local.part import NotRun, Part, PartError, Stack, _saying, external, full_disk
 from deploy.local.part import home as home
@@ -118,6 +118,9 @@ async def up(
     """Starts the parts and returns when the core and `also` are up. `later` waits for the rest."""
     stack = open_stack(instance)
     remember(stack)
+    topology.remember(stack)
+    if replicated := topology.of_plane(stack):
+        also = (*also, replicated.name)
     wanted = chosen(parts)
     soon = core(wanted) if parts is None else {part.name for part in wanted}
     soon = {part.name for part in chosen([*soon, *also])}

@@ -14,6 +14,7 @@ from deploy.local.demo.proofs import Surprise
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, rabbitmq
+from deploy.local.topology import port_of_plane
 
 PATIENCE = 120.0
 _KORCS = "projects users groups domains services endpoints roles roleassignments applicationcredentials"
@@ -73,7 +74,7 @@ async def delete(here: Stack, samples: Sequence[Sample]) -> None:
 
 
 async def _sql(here: Stack, query: str) -> list[tuple[str, ...]]:
-    return await asyncio.to_thread(mariadb.execute, here, (query, ()))
+    return await asyncio.to_thread(mariadb.execute, here, (query, ()), port=port_of_plane(here))
 
 
 async def _left_in_kubernetes(here: Stack, samples: Sequence[Sample]) -> list[str]:

@@ -38,8 +38,8 @@ class Kubelet(Part):
             *(f"{processes.FOLDER_MARK}={stack.folder}", f"{processes.PART_MARK}={POD}"),
             *(sys.executable, "-P", "-m", "deploy.local.standins.kubelet"),
             f"--image={image}",
-            f"--database-service={services.MARIADB_SERVICE}",
-            f"--database-address={services.reachable(stack, services.MARIADB_SERVICE)}",
+            f"--database-service={services.mariadb_service(stack)}",
+            f"--database-address={services.reachable(stack, services.mariadb_service(stack))}",
         ]
         script = command(stack)
         script.parent.mkdir(exist_ok=True)

@@ -19,18 +19,21 @@ from deploy.local.commands import password, run
 from deploy.local.files import write_secret
 from deploy.local.part import Part, Process, Stack, say
 from deploy.local.provide import mariadb
+from deploy.local.topology import port_of_plane
+
+BINARY_LOG = ("--log-bin=binlog", "--max-binlog-size=64M", "--binlog-expire-logs-seconds=86400")
 
 
 def root_password(stack: Stack) -> str:
-    """The password of MariaDB's root, generated once."""
-    return password(_folder(stack) / "root-password")
+    """The password of root on all of the stack's servers, generated once."""
+    return password(stack.folder / "mariadb" / "root-password")
 
 
-def connect(stack: Stack, *, timeout: float = 5) -> pymysql.Connection[Cursor]:
-    """A connection as root with autocommit. Blocking: call it in a thread."""
+def connect(stack: Stack, *, timeout: float = 5, port: int = 0) -> pymysql.Connection[Cursor]:
+    """A connection as root with autocommit, by default to the ordinary server. Blocking: call it in a thread."""
     return pymysql.connect(
         host="127.0.0.1",
-        port=stack.ports["mariadb"],
+        port=port or stack.ports["mariadb"],
         user="root",
         password=root_password(stack),
         connect_timeout=int(timeout),
@@ -40,9 +43,9 @@ def connect(stack: Stack, *, timeout: float = 5) -> pymysql.Connection[Cursor]:
     )
 
 
-def execute(stack: Stack, *statements: tuple[str, tuple[Any, ...]]) -> list[tuple[Any, ...]]:
+def execute(stack: Stack, *statements: tuple[str, tuple[Any, ...]], port: int = 0) -> list[tuple[Any, ...]]:
     """Runs statements as root and returns the rows of the last one. Blocking."""
-    connection = connect(stack, timeout=30)
+    connection = connect(stack, timeout=30, port=port)
     try:
         with connection.cursor() as cursor:
             for text, values in statements:
@@ -52,20 +55,34 @@ def execute(stack: Stack, *statements: tuple[str, tuple[Any, ...]]) -> list[tupl
         connection.close()
 
 
-class MariaDB(Part):
-    name = "mariadb"
-    needs: tuple[str, ...] = ()
-    port_names = ("mariadb",)
+def answers(stack: Stack, port: int) -> bool:
+    """True if root can log in. The init file has run by then. Blocking."""
+    try:
+        connect(stack, timeout=1, port=port).close()
+    except (pymysql.MySQLError, OSError):
+        return False
+    return True
+
+
+class Server(Part):
+    """One server. Its folder and its port have the part's name."""
+
+    def options(self, stack: Stack) -> tuple[str, ...]:
+        """Returns the options in which the stack's servers differ."""
+        return BINARY_LOG
+
+    def settings_file(self, stack: Stack) -> Path:
+        return stack.folder / self.name / "my.cnf"
 
     async def prepare(self, stack: Stack) -> None:
         """Finds or unpacks the server, then lays out the data directory under a scratch name and renames it."""
         await mariadb.provide(stack.home)
         server = mariadb.server(stack.home)
         usr = server.prefix
-        folder = _folder(stack)
+        folder = stack.folder / self.name
         (folder / "tmp").mkdir(parents=True, exist_ok=True)
-        _write_init_file(stack)
-        _write_clients(stack)
+        _write_init_file(stack, folder)
+        self.settings_file(stack).touch(0o600)
         data = folder / "data"
         if data.exists():
             return
@@ -90,12 +107,12 @@ class MariaDB(Part):
 
     def process(self, stack: Stack) -> Process:
         """The server. The socket's name is relative: a deep folder would be too long for the kernel."""
-        folder = _folder(stack)
+        folder = stack.folder / self.name
         server = mariadb.server(stack.home)
         usr = server.prefix
         argv = (
             str(server.program("mariadbd")),
-            "--no-defaults",
+            f"--defaults-file={self.settings_file(stack)}",
             f"--user={getpass.getuser()}",
             f"--basedir={usr}",
             f"--datadir={folder / 'data'}",
@@ -104,34 +121,38 @@ class MariaDB(Part):
             f"--character-sets-dir={usr / 'share' / 'mysql' / 'charsets'}",
             f"--init-file={folder / 'init.sql'}",
             "--bind-address=127.0.0.1",
-            f"--port={stack.ports['mariadb']}",
+            f"--port={stack.ports[self.name]}",
             "--socket=mariadb.sock",
             "--pid-file=mariadb.pid",
             "--skip-name-resolve",
-            "--skip-log-bin",
+            "--binlog-format=ROW",  # the manual asks for this option and the next
+            "--log-bin-trust-function-creators=1",
             "--character-set-server=utf8mb3",
             "--collation-server=utf8mb3_general_ci",
             "--max-connections=300",
             "--event-scheduler=ON",
             "--innodb-buffer-pool-size=64M",
             "--innodb-flush-log-at-trx-commit=2",
+            *self.options(stack),
         )
         return Process(argv, _environment(server, folder))
 
     async def ready(self, stack: Stack) -> bool:
-        """Whether root can log in: the init file has run by then."""
+        return await asyncio.to_thread(answers, stack, stack.ports[self.name])
 
-        def probe() -> bool:
-            try:
-                connect(stack, timeout=1).close()
-            except (pymysql.MySQLError, OSError):
-                return False
-            return True
 
-        return await asyncio.to_thread(probe)
+class MariaDB(Server):
+    """The ordinary server."""
+
+    name = "mariadb"
+    port_names = ("mariadb",)
+
+    async def prepare(self, stack: Stack) -> None:
+        await super().prepare(stack)
+        _write_clients(stack)
 
     def exports(self, stack: Stack) -> dict[str, str]:
-        return {"MYSQL_HOST": "127.0.0.1", "MYSQL_TCP_PORT": str(stack.ports["mariadb"])}
+        return {"MYSQL_HOST": "127.0.0.1", "MYSQL_TCP_PORT": str(port_of_plane(stack))}
 
 
 def _write_clients(stack: Stack) -> None:
@@ -146,24 +167,22 @@ def _write_clients(stack: Stack) -> None:
         (folder / name).chmod(0o755)
 
 
-def _folder(stack: Stack) -> Path:
-    return stack.folder / "mariadb"
-
-
 def _environment(server: mariadb.Installation, folder: Path) -> dict[str, str]:
     """Sets a private TMPDIR, because a starting server deletes all temporary tables there, even another's."""
     return {"TMPDIR": str(folder / "tmp"), **server.variables}
 
 
-def _write_init_file(stack: Stack) -> None:
+def _write_init_file(stack: Stack, folder: Path) -> None:
     secret = root_password(stack)  # url-safe letters only, so quoting is enough
     statements = [
+        "SET sql_log_bin=0;",  # each server runs the file itself, so it is not replicated
+        "SET wsrep_on=0;",
         f"SET PASSWORD FOR 'root'@'localhost' = PASSWORD('{secret}');",
         "DROP USER IF EXISTS 'root'@'127.0.0.1', 'root'@'::1';",
         f"CREATE OR REPLACE USER 'root'@'%' IDENTIFIED BY '{secret}';",
         "GRANT ALL PRIVILEGES ON *.* TO 'root'@'%' WITH GRANT OPTION;",
     ]
-    write_secret(_folder(stack) / "init.sql", "\n".join([*statements, ""]).encode())
+    write_secret(folder / "init.sql", "\n".join([*statements, ""]).encode())
 
 
 PARTS = (MariaDB(),)

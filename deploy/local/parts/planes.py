@@ -17,7 +17,7 @@ from typing import Any
 
 import yaml
 
-from deploy.local import kube, services
+from deploy.local import kube, services, topology
 from deploy.local.files import write_secret
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Part, Stack
@@ -47,7 +47,7 @@ def managed(stack: Stack) -> Plane:
     spec = {
         "infrastructure": {
             "database": {"clusterRef": {"name": MARIADB}, "credentialsMode": "Dynamic"},
-            "publishedDatabaseEndpoint": f"127.0.0.1:{stack.ports['mariadb']}",
+            "publishedDatabaseEndpoint": f"127.0.0.1:{topology.port_of_plane(stack)}",
             "messaging": {"clusterRef": {"name": RABBITMQ}},
             "publishedMessagingEndpoint": f"127.0.0.1:{stack.ports['rabbitmq']}",
         },
@@ -161,6 +161,19 @@ def supplied(stack: Stack, plane: Plane) -> list[Object]:
     ]
 
 
+def mariadb_objects(stack: Stack, namespace: str, replicated: topology.Topology | None) -> list[Object]:
+    """A MariaDB object for these servers or for the ordinary one, and the Secret with its root password."""
+    spec: Object = {"rootPasswordSecretKeyRef": {"name": f"{MARIADB}-root", "key": "password"}}
+    meta: Object = {"namespace": namespace, "name": MARIADB}
+    if replicated:
+        spec |= {replicated.name: {"enabled": True}, "replicas": replicated.size}
+        meta["annotations"] = {topology.PORT: str(stack.ports[replicated.name])}
+    return [
+        secret(namespace, f"{MARIADB}-root", password=mariadb.root_password(stack)),
+        {"apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "MariaDB", "metadata": meta, "spec": spec},
+    ]
+
+
 class Planes(Part):
     name = "planes"
     needs = ("crds", "korc", "mariadb", "keystone")
@@ -169,15 +182,7 @@ class Planes(Part):
         """Namespaces, objects, imports resolved, conditions."""
         namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in NAMESPACES]
         await kube.apply(stack, "management", namespaces)
-        database = [
-            secret("openstack", f"{MARIADB}-root", password=await asyncio.to_thread(mariadb.root_password, stack)),
-            {
-                "apiVersion": "k8s.mariadb.com/v1alpha1",
-                "kind": "MariaDB",
-                "metadata": {"namespace": "openstack", "name": MARIADB},
-                "spec": {"rootPasswordSecretKeyRef": {"name": f"{MARIADB}-root", "key": "password"}},
-            },
-        ]
+        database = mariadb_objects(stack, "openstack", topology.of_plane(stack))
         await _provide_credential(stack)
         await _provide_group(stack)
         plane = managed(stack)

@@ -14,6 +14,7 @@ CLIENTS = ("mariadb", "mariadb-dump")
 _PACKAGES = ("mariadb-server", "mariadb-server-core", "mariadb-client-core", "mariadb-common")
 _PROGRAMS = ("usr/sbin/mariadbd", "usr/bin/my_print_defaults", "usr/bin/resolveip")
 _CLIENT_PACKAGES = ("mariadb-client", "mariadb-client-core")
+_GALERA = "usr/lib/galera/libgalera_smm.so"
 _SERVERS_FOLDERS = ("/usr/sbin", "/usr/local/sbin", "/usr/libexec")
 _REMEDY = "install MariaDB's server and client (10.11 or newer), so that mariadbd is on the PATH"
 
@@ -54,6 +55,14 @@ async def provide(home: Path) -> None:
         await debian.unpack(home, "mariadb", _PACKAGES, _PROGRAMS, _REMEDY)
         programs = tuple(f"usr/bin/{name}" for name in CLIENTS)
         await debian.unpack(home, "mariadb-client", _CLIENT_PACKAGES, programs, _REMEDY)
+
+
+async def provide_galera(home: Path) -> Path:
+    """Returns the path of Galera's library."""
+    for library in server(home).prefix.glob("lib*/galera*/libgalera_smm.so"):
+        return library
+    root = await debian.unpack(home, "galera", ("galera-4",), (_GALERA,), "install Galera 4 beside MariaDB")
+    return root / _GALERA
 
 
 def _on_the_machine() -> Installation | None:

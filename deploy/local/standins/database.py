@@ -23,6 +23,7 @@ import pymysql
 from aiohttp import web
 
 from deploy.local.standins.loop import GONE, Cluster, Key, Object, Rings, key_of
+from deploy.local.topology import PORT
 
 GROUP, VERSION = "k8s.mariadb.com", "v1alpha1"
 DATABASES, MARIADBS = f"{GROUP}/{VERSION}/databases", f"{GROUP}/{VERSION}/mariadbs"
@@ -121,13 +122,14 @@ def _quoted(seen: Object) -> str:
 
 
 async def _execute(server: Object, statement: str) -> None:
-    """As root, whose password the MariaDB object points at. The address is this process's: there is no Service here."""
+    """As root, whose password the MariaDB object points at. The port stands for the Service."""
     ref = server["spec"]["rootPasswordSecretKeyRef"]
     secret = await cluster.get("v1/secrets", server["metadata"]["namespace"], ref["name"]) or {}
     password = base64.b64decode((secret.get("data") or {}).get(ref.get("key", "password"), "")).decode()
 
     def work() -> None:
-        port = int(os.environ["STANDIN_MARIADB_PORT"])
+        annotations = server["metadata"].get("annotations") or {}
+        port = int(annotations.get(PORT) or os.environ["STANDIN_MARIADB_PORT"])
         try:
             connection = pymysql.connect(
                 host="127.0.0.1", port=port, user="root", password=password, connect_timeout=5, read_timeout=30
