@@ -7,7 +7,7 @@ are kept, except for the product's own policies.
   setup-policies         policies (after setup-auth)
   all                    the three, in this order
   setup-operator         binds the product's role to another ServiceAccount
-  setup-database-tenant  the database connection of a ControlPlane
+  setup-database-tenant  the database connections of a ControlPlane
   setup-eso-tenant       the External Secrets store of a namespace
 
 All input comes from the command line, secrets by file ("-" is standard
@@ -68,6 +68,13 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
         if name == "setup-database-tenant":
             step.add_argument("plane", help="The ControlPlane's name.")
             step.add_argument("--address", help="HOST:PORT of the MariaDB, where its Service is not reachable.")
+            step.add_argument(
+                "--server-address",
+                action="append",
+                default=[],
+                metavar="HOST:PORT",
+                help="Likewise for the pods of a MariaDB with replication or Galera: once for each, in their order.",
+            )
     return top
 
 
@@ -84,8 +91,7 @@ def run(options: argparse.Namespace) -> None:
     connection = Connection(options.url, options.ca, cert, _read(options.token_file), options.openbao_namespace)
     bootstrap = Bootstrap(connection, overwrite=getattr(options, "overwrite", False), report=print)
     if options.step == "setup-database-tenant":
-        cluster = Cluster(options.kubeconfig, options.kubectl, options.context)
-        bootstrap.database_tenant(*tenant(cluster, options.namespace, options.plane, options.address))
+        _database_tenant(bootstrap, options)
     if options.step == "setup-operator":
         bootstrap.operator(options.operator_service_account, options.operator_namespace)
     if options.step in ("setup-secret-engines", "all"):
@@ -94,6 +100,18 @@ def run(options: argparse.Namespace) -> None:
         bootstrap.auth(reviewer, options.operator_service_account, options.operator_namespace)
     if options.step in ("setup-policies", "all"):
         bootstrap.policies()
+
+
+def _database_tenant(bootstrap: Bootstrap, options: argparse.Namespace) -> None:
+    cluster = Cluster(options.kubeconfig, options.kubectl, options.context)
+    database, password = tenant(cluster, options.namespace, options.plane, options.address, options.server_address)
+    bootstrap.database_tenant(database, password)
+    if database.servers and options.address and not options.server_address:
+        print(
+            f"warning: OpenBao also has to reach each server, such as {database.servers[0].address}, to close"
+            " connections there. If it cannot, repeat this command with --server-address for each",
+            file=sys.stderr,
+        )
 
 
 def _reviewer(options: argparse.Namespace) -> Reviewer:

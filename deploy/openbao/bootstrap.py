@@ -121,12 +121,14 @@ class Bootstrap:
             self._attach(layout.BACKUP_DELETION, TENANT)
 
     def database_tenant(self, tenant: layout.Tenant, password: str) -> None:
-        """The connection of a plane's database and Keystone's role on it. Roles that it allows stay allowed."""
-        path, body = f"{layout.DATABASE}/config/{tenant.name}", tenant.connection(password)
-        if not self._overwrite:
-            allowed = self._read(path).get("allowed_roles") or []
-            body["allowed_roles"] = list(dict.fromkeys([*allowed, *body["allowed_roles"]]))
-        self._write(path, body)
+        """The connections of a plane's database, and Keystone's role. Roles that they allow stay allowed."""
+        connections = {tenant.name: tenant.connection(password), **tenant.server_connections(password)}
+        for name, body in connections.items():
+            path = f"{layout.DATABASE}/config/{name}"
+            if not self._overwrite:
+                allowed = self._read(path).get("allowed_roles") or []
+                body["allowed_roles"] = list(dict.fromkeys([*allowed, *body["allowed_roles"]]))
+            self._write(path, body)
         self._write_missing(f"{layout.DATABASE}/roles/{tenant.name}", tenant.role())
 
     def _attach(self, policy: str, role: str) -> None:

@@ -8,12 +8,15 @@ from __future__ import annotations
 import base64
 import json
 import subprocess
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from deploy.openbao.bootstrap import BootstrapError
-from deploy.openbao.layout import Encryption, Tenant
+from deploy.openbao.layout import PREFERRED, Encryption, ServerAddress, Tenant
+from workflows.delivery.address import Address
 from workflows.mariadbdatabase import delivery
+from workflows.mariadbdatabase.servers import servers_of
 
 Object = dict[str, Any]
 
@@ -51,7 +54,10 @@ class Cluster:
 
 def _encryption(cluster: Cluster, namespace: str, server: str, tls: Object) -> Encryption | None:
     """The encryption that the plane's services use for the database, from the ControlPlane's `tls`."""
-    mode, name = tls.get("mode") or "disabled", (tls.get("caBundleSecretRef") or {}).get("name")
+    mode = tls.get("mode")
+    name = (tls.get("caBundleSecretRef") or {}).get("name")
+    if not mode:
+        return PREFERRED
     if mode == "disabled":
         return None
     if not name:
@@ -67,8 +73,30 @@ def _encryption(cluster: Cluster, namespace: str, server: str, tls: Object) -> E
     return Encryption(base64.b64decode(data["ca.crt"]).decode(), server)
 
 
-def tenant(cluster: Cluster, namespace: str, plane: str, address: str | None) -> tuple[Tenant, str]:
-    """The database of a plane and its root password. `address` overrides the MariaDB's Service."""
+def _servers(name: str, namespace: str, spec: Object, addresses: Sequence[str]) -> tuple[ServerAddress, ...]:
+    """The servers of the MariaDB with this spec. `addresses` replace the names of its pods."""
+    hosts = [server.host(namespace) for server in servers_of(name, spec)]
+    if not addresses:
+        port = delivery.service(name, namespace, spec).port
+        addresses = [f"{host}:{port}" for host in hosts]
+    elif not hosts:
+        raise BootstrapError(f"MariaDB {namespace}/{name} has neither replication nor Galera: omit --server-address")
+    for address in addresses:
+        if Address.parse(address) is None:
+            raise BootstrapError(f"--server-address {address!r} is not HOST:PORT; repeat the option for each server")
+    # With one address twice, a server would confirm in the place of another.
+    if not len(hosts) == len(addresses) == len(set(addresses)):
+        raise BootstrapError(
+            f"MariaDB {namespace}/{name} has {len(hosts)} servers: give --server-address {len(hosts)} times, with"
+            " different addresses, in the order of the pods"
+        )
+    return tuple(map(ServerAddress, addresses, hosts))
+
+
+def tenant(
+    cluster: Cluster, namespace: str, plane: str, address: str | None, server_addresses: Sequence[str] = ()
+) -> tuple[Tenant, str]:
+    """The database of a plane and its root password. The addresses override the MariaDB's Service and pods."""
     found = cluster.get("controlplanes.c5c3.io", namespace, plane)
     spec = found["spec"]
     keystone = (spec.get("services") or {}).get("keystone") or {}
@@ -91,5 +119,6 @@ def tenant(cluster: Cluster, namespace: str, plane: str, address: str | None) ->
     service = delivery.service(mariadb, keystone_namespace, server.get("spec") or {})
     encryption = _encryption(cluster, keystone_namespace, service.host, database.get("tls") or {})
     schema = database.get("database") or "keystone"
-    made = Tenant(namespace, keystone_namespace, address or f"{service.host}:{service.port}", schema, encryption)
+    servers = _servers(mariadb, keystone_namespace, server.get("spec") or {}, server_addresses)
+    made = Tenant(namespace, keystone_namespace, address or str(service), schema, encryption, servers)
     return made, base64.b64decode(secret["data"][key]).decode()

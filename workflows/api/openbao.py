@@ -60,6 +60,8 @@ def creds_path(role: str) -> str:
 TAKEN = 1242
 """MariaDB's error "Subquery returns more than 1 row". A role's statements raise it to report a name that is taken."""
 
+READ_ONLY = "server is read-only"
+"""The words in the error 1231 with which a replica refuses OpenBao's connection for the primary."""
 
 ONBOARDING = "`c5c3-orders openbao setup-database-tenant`"
 """The command that messages name if OpenBao is not set up for a plane's database."""

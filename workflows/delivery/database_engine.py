@@ -50,6 +50,16 @@ def connection(keystone_namespace: str) -> str:
     return f"keystone-{keystone_namespace}"
 
 
+def server_connection(keystone_namespace: str, number: int) -> str:
+    """Returns the name of the connection to one server of a replicated MariaDB. No namespace has a dot in its name."""
+    return f"{connection(keystone_namespace)}.{number}"
+
+
+def on_server(role: Role, number: int) -> Role:
+    """Returns the same role for one server. Its statements must not write, because the server may be a replica."""
+    return {**role, "db_name": server_connection(keystone_namespace_of(role), number)}
+
+
 def keystone_namespace_of(role: Role) -> str:
     """Returns the namespace after which the role's connection is named."""
     return str(role["db_name"]).removeprefix(connection(""))

@@ -9,11 +9,11 @@ import asyncio
 import base64
 from typing import Any
 
-from deploy.local import kube
+from deploy.local import kube, topology
 from deploy.local.part import Part, PartError, Stack
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError
-from deploy.openbao.layout import MANAGEMENT, Tenant
+from deploy.openbao.layout import MANAGEMENT, ServerAddress, Tenant
 from workflows.api.tenant_store import tenant_store
 
 Object = dict[str, Any]
@@ -103,7 +103,10 @@ def _shared_store(server: str) -> list[Object]:
 
 def _database(stack: Stack) -> None:
     """The plane's MariaDB by its address on this machine: there are no Services here."""
-    tenant = Tenant("openstack", "openstack", f"127.0.0.1:{stack.ports['mariadb']}")
+    replicated = topology.of_plane(stack)
+    names = replicated.servers if replicated else []
+    servers = tuple(ServerAddress(f"127.0.0.1:{stack.ports[name]}") for name in names)
+    tenant = Tenant("openstack", "openstack", f"127.0.0.1:{topology.port_of_plane(stack)}", servers=servers)
     try:
         Bootstrap(openbao.connection(stack)).database_tenant(tenant, mariadb.root_password(stack))
     except BootstrapError as error:

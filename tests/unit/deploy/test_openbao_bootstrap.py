@@ -179,7 +179,7 @@ def test_repeated_bootstrap_updates_a_tenants_database_connection_and_keeps_its_
     client = connection.client()
     config = client.read("database/mariadb/config/keystone-openstack")["data"]
     assert config["allowed_roles"] == ["keystone-openstack", "order.openstack.*"]
-    assert config["connection_details"]["connection_url"] == "{{username}}:{{password}}@tcp(127.0.0.1:2)/"
+    assert config["connection_details"]["connection_url"].startswith("{{username}}:{{password}}@tcp(127.0.0.1:2)/?")
     assert "s3cret" not in str(config)
     role = client.read("database/mariadb/roles/keystone-openstack")["data"]
     assert (role["default_ttl"], role["max_ttl"]) == (48 * 3600, 72 * 3600)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qsl
 
 import pytest
 
@@ -97,17 +98,18 @@ def test_database_connection_allows_the_roles_of_keystone_and_of_the_planes_orde
     body = tenant.connection("s3cret")
     assert tenant.name == "keystone-identity"
     assert body["allowed_roles"] == ["keystone-identity", "order.openstack.*"]
-    assert body["connection_url"] == "{{username}}:{{password}}@tcp(maria.identity.svc:3306)/"
+    assert body["connection_url"].startswith("{{username}}:{{password}}@tcp(maria.identity.svc:3306)/?")
     assert body["verify_connection"] is False
 
 
-def plane_of(tls: dict[str, Any]) -> Cluster:
+def plane_of(tls: dict[str, Any], *, replicated: bool = True) -> Cluster:
     """A cluster with one plane, its MariaDB, and the Secrets `root` and `ca`."""
     objects = {
         "controlplanes.c5c3.io": {"infrastructure": {"database": {"clusterRef": {"name": "maria"}, "tls": tls}}},
         "mariadbs.k8s.mariadb.com": {
             "rootPasswordSecretKeyRef": {"name": "root", "key": "password"},
-            "replication": {"enabled": True},
+            "replication": {"enabled": replicated},
+            "replicas": 2,
             "port": 3307,
         },
     }
@@ -123,10 +125,10 @@ def plane_of(tls: dict[str, Any]) -> Cluster:
 @pytest.mark.parametrize(
     ("tls", "query", "authority"),
     [
-        ({}, "", ""),
+        ({}, "preferred", ""),
         ({"mode": "disabled", "caBundleSecretRef": {"name": "ca"}}, "", ""),
-        ({"mode": "prefer"}, "?tls=preferred", ""),
-        ({"mode": "require"}, "?tls=skip-verify", ""),
+        ({"mode": "prefer"}, "preferred", ""),
+        ({"mode": "require"}, "skip-verify", ""),
         ({"mode": "require", "caBundleSecretRef": {"name": "ca"}}, "", "PEM"),
         ({"mode": "verify-full", "caBundleSecretRef": {"name": "ca"}}, "", "PEM"),
     ],
@@ -134,8 +136,49 @@ def plane_of(tls: dict[str, Any]) -> Cluster:
 def test_database_connection_uses_the_planes_tls_settings(tls: dict[str, Any], query: str, authority: str) -> None:
     made, password = tenant(plane_of(tls), "openstack", "cp", "127.0.0.1:3306")
     body = made.connection(password)
-    assert body["connection_url"] == "{{username}}:{{password}}@tcp(127.0.0.1:3306)/" + query
+    for connection in (body, *made.server_connections(password).values()):
+        assert parameters(connection).get("tls", "") == query
     assert (body["tls_ca"], body["tls_server_name"]) == (authority, "maria-primary.openstack.svc" if authority else "")
+
+
+def parameters(connection):
+    return dict(parse_qsl(connection["connection_url"].partition("?")[2]))
+
+
+def test_connection_to_the_primary_keeps_no_session_and_refuses_a_read_only_server():
+    made, password = tenant(plane_of({}), "openstack", "cp", None)
+    body = made.connection(password)
+    assert body["max_idle_connections"] == -1
+    assert "@@read_only" in parameters(body)["autocommit"]
+
+
+@pytest.mark.parametrize("addresses", [(), ("10.0.0.1:1", "[fd00::2]:2")])
+def test_each_server_has_a_connection_for_orders_that_verifies_the_name_of_its_pod(addresses):
+    cluster = plane_of({"mode": "verify-full", "caBundleSecretRef": {"name": "ca"}})
+    made, password = tenant(cluster, "openstack", "cp", None, addresses)
+    connections = made.server_connections(password)
+    assert list(connections) == ["keystone-openstack.0", "keystone-openstack.1"]
+    for number, body in enumerate(connections.values()):
+        host = f"maria-{number}.maria-internal.openstack.svc"
+        address = addresses[number] if addresses else f"{host}:3307"
+        assert f"@tcp({address})/" in body["connection_url"]
+        assert (body["tls_server_name"], body["allowed_roles"]) == (host, ["order.openstack.*"])
+        assert "autocommit" not in parameters(body)
+
+
+@pytest.mark.parametrize(
+    ("replicated", "addresses", "error"),
+    [
+        (True, ["a:1"], "has 2 servers"),
+        (True, ["a:1", "a:1"], "different addresses"),
+        (True, ["a:1,b:1"], "repeat the option"),
+        (True, ["a", "b"], "is not HOST:PORT"),
+        (False, ["a:1"], "neither replication nor Galera"),
+    ],
+)
+def test_server_addresses_that_do_not_fit_the_mariadb_are_refused(replicated, addresses, error):
+    with pytest.raises(BootstrapError, match=error):
+        tenant(plane_of({}, replicated=replicated), "openstack", "cp", None, addresses)
 
 
 def test_database_connection_uses_the_primarys_address() -> None:
