@@ -102,6 +102,10 @@ class OpenBaoError(Failure):
         self.transient = transient
 
 
+class NoConnection(OpenBaoError):
+    """OpenBao does not have the database connection that a role names."""
+
+
 class UsersStay(OpenBaoError):
     """OpenBao cannot drop a role's users because their database does not respond."""
 

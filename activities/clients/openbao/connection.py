@@ -24,9 +24,10 @@ import urllib3
 from opentelemetry import trace
 
 from activities.clients import saved
-from activities.clients.errors import OpenBaoError
+from activities.clients.errors import NoConnection, OpenBaoError
 from activities.clients.keyfile import nameless
 from activities.clients.metrics import openbao_request
+from activities.clients.openbao import database_errors
 from workflows.api.openbao import ONBOARDING, Bao, creds_path
 
 ROLE = "c5c3-operator"
@@ -51,9 +52,6 @@ _OLD_POLICY = (
 
 _NOT_ALLOWED = "not an allowed role"
 _OLD_ONBOARDING = f"This database was onboarded before there were orders: run {ONBOARDING} once more. "
-
-_SQL_ERROR = re.compile(r"\bError (\d+)(?: \([0-9A-Z]{5}\))?: ")
-"""The prefix of a database error in OpenBao's response, with or without the SQL state."""
 
 _OTHER_AUTHORITY = frozenset({2, 7, 18, 19, 20, 21})
 """OpenSSL's codes (X509_V_ERR_…) for a chain that does not end at a known authority, or is not signed by it. A wrong
@@ -120,6 +118,8 @@ class OpenBaoConnection:
             except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
                 cause = _innermost(error)
                 text = f"OpenBao gave no answer to {method} {path}: {_describe_cause(cause)}"
+                if _runs_statements(path) and isinstance(error, requests.ReadTimeout):
+                    text = f"{database_errors.SILENT} {text}"
                 raise OpenBaoError(self._redacted(text), untrusted=_untrusted(cause)) from None
             span.set_attribute("http.response.status_code", status)
             answered(status)
@@ -129,11 +129,11 @@ class OpenBaoConnection:
         if absent and status == 404 and _NO_ROUTE not in text:
             return None
         hint = _hint(status, path, text)
-        sql_error = _SQL_ERROR.search(text)
-        raise OpenBaoError(
+        error_type = NoConnection if database_errors.NO_CONNECTION in text else OpenBaoError
+        raise error_type(
             f"{hint}OpenBao answered {status} to {method} {path}: {text}",
             status,
-            sql=int(sql_error[1]) if sql_error else 0,
+            sql=database_errors.number_in(text),
             closed=_NOT_ALLOWED in text,
         )
 
@@ -247,8 +247,15 @@ def _describe_token(jwt: str) -> str:
         return ""
 
 
+def _runs_statements(path: str) -> bool:
+    """True for the read of a credential, and for the revocation of leases."""
+    return creds_path("") in path
+
+
 def _hint(status: int, path: str, text: str) -> str:
-    """Returns what OpenBao's administrator can do about this response, or an empty string."""
+    """Returns the cause of this response or what an administrator can do about it, or an empty string."""
+    if _runs_statements(path) and status in (400, 500) and (cause := database_errors.cause_of(text)):
+        return f"{cause} "
     if path.startswith(creds_path("")):
         if status == 403:
             return _OLD_POLICY

@@ -174,6 +174,29 @@ async def test_revocation_is_synchronous_and_a_missing_role_is_not_an_error(
 CREDS = f"/v1/database/mariadb/creds/{NAME}"
 
 
+@pytest.mark.parametrize(
+    ("error", "beginning", "needs_setup"),
+    [
+        ("invalid connection", "The MariaDB cannot be reached", False),
+        ("dial tcp: lookup mariadb: no such host", "The MariaDB cannot be reached", False),
+        ("Error 1231 (42000): Variable can't be set to 'server is read-only'", "The MariaDB's Service leads", False),
+        ("Error 1040: Too many connections", "The MariaDB has returned an error", False),
+        ("Error 1045 (28000): Access denied for user 'root'", "The MariaDB refuses OpenBao's login", True),
+        ("tls: x509: certificate signed by unknown authority", "The MariaDB's certificate", True),
+        ("local node not active but active cluster node not found", "OpenBao answered", False),
+    ],
+)
+async def test_error_begins_with_the_system_at_fault_and_is_retried(server, client, error, beginning, needs_setup):
+    server.says(f"POST {ROLE}", 204, b"")
+    server.says(f"GET {CREDS}", 500, {"errors": [error]})
+    server.says(f"POST /v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}", 400, {"errors": [error]})
+    async with client.session(server.bao, server.pair, soon()) as session:
+        for request in (session.run(NAME, claiming("a", "key", "openstack")), session.revoke(NAME)):
+            with pytest.raises(OpenBaoError, match=f"^{beginning}") as caught:
+                await request
+            assert ("setup-database-tenant" in str(caught.value), caught.value.transient) == (needs_setup, True)
+
+
 @pytest.mark.row("M09")
 @pytest.mark.parametrize("words", ["Error 1242 (21000): Subquery returns more than 1 row", "Error 1242: Subquery"])
 async def test_foreign_schema_is_recognized_from_the_servers_error_message(

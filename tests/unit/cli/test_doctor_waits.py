@@ -23,6 +23,7 @@ def warnings(*, declared=1, request="", reason="WaitingForUser", message=""):
     order = Order(
         kind="KeystoneUser", cluster="management", namespace="team-a", name="analyst", ready=False, reason=reason,
         message=message, control_plane="openstack/cp", uid="uid", annotations={ROTATE: request}, raw=raw,
+        reasons=(reason,),
     )  # fmt: skip
     return " ".join(check.text for check in waits.checks([order], REGISTRY))
 
@@ -37,13 +38,38 @@ def warnings(*, declared=1, request="", reason="WaitingForUser", message=""):
         ({"message": REFUSED}, "Keystone does not answer K-ORC's requests for"),
         ({"message": "but got 503 instead"}, "Keystone does not answer K-ORC's requests for"),
         ({"message": "but got 400 instead"}, ""),
-        ({"message": REFUSED, "reason": "UserError"}, ""),
         ({"reason": "NamespaceNotAssigned"}, FROZEN),
         ({"reason": "AccessRevoked"}, ""),
     ],
 )
 def test_doctor_warns_about_orders_that_wait_for_keystone_or_a_rotation(state, warning):
     assert warnings(**state) == (f"{warning} KeystoneUser:team-a/analyst" if warning else "")
+
+
+def test_failed_step_is_reported_with_its_own_cause_and_not_blamed_on_keystone():
+    warning = warnings(message=REFUSED, reason="UserError")
+    assert warning.startswith("these orders fail")
+    assert warning.endswith(f"KeystoneUser:team-a/analyst. The first reads UserError: {REFUSED}")
+
+
+@pytest.mark.parametrize(
+    ("reason", "minutes", "is_reported"),
+    [
+        ("OpenBaoError", 0, True),
+        ("WaitingForCredentials", 1, False),
+        ("WaitingForCredentials", 7, True),
+        ("DatabaseCollision", 7, False),
+    ],
+)
+def test_doctor_warns_of_a_database_that_only_the_platform_team_can_mend(reason, minutes, is_reported):
+    since = (datetime.now(UTC) - timedelta(minutes=minutes)).isoformat()
+    conditions = [
+        {"type": type_, "status": "False", "reason": its_reason, "lastTransitionTime": since}
+        for type_, its_reason in (("DatabaseReady", reason), ("DeliveryReady", "WaitingForCredentials"))
+    ]
+    raw = {"metadata": {"name": "db", "namespace": "shop"}, "spec": {}, "status": {"conditions": conditions}}
+    order = order_of(REGISTRY.resources["MariaDBDatabase"], "management", raw)
+    assert bool(waits.checks([order], REGISTRY)) == is_reported
 
 
 def test_rotate_fails_until_the_next_credential_is_delivered():

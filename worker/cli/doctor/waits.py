@@ -1,4 +1,4 @@
-"""Warns about orders that are frozen, or that wait for Keystone or for a requested rotation.
+"""Warns about orders that are frozen or failing, or that wait for Keystone or for a requested rotation.
 
 Their tenants may not notice, because the delivered credentials keep working.
 """
@@ -6,24 +6,25 @@ Their tenants may not notice, because the delivered credentials keep working.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
 
 from worker.cli.doctor.check import Check, warn
 from worker.cli.explain.remedies import remedy
 from worker.cli.names import some
 from worker.cli.orders import Order, conditions_of
-from workflows.api.kinds import KORC_GROUP
+from workflows.api.kinds import CONTROL_PLANE, KORC_GROUP
 from workflows.api.requests import ROTATE, ROTATE_NOW
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.keystone import korc
+from workflows.reconcile.conditions import READY
+from workflows.reconcile.gates import ACCESS_REVOKED
 
 AREA = "orders"
+_LONG_WAIT = timedelta(minutes=5)
 
 
 def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
-    """Warns about orders that are frozen, that wait for Keystone, or that wait for a requested rotation.
-
-    There is one warning for each of these causes and not for each order, because an outage concerns many orders.
-    """
+    """Returns one warning for each cause and not for each order, because an outage concerns many orders."""
     served = [order for order in orders if order.kind in registry.resources]
     unanswered = [order for order in served if _waits_for_keystone(order, registry[order.kind])]
     unrotated = [order for order in served if _waits_for_rotation(order, registry[order.kind])]
@@ -35,12 +36,16 @@ def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
     if frozen := [order for order in served if is_frozen(order)]:
         fact = "these orders lack their plane's consent and are frozen, so nothing is created, rotated or repaired:"
         warnings.append(_warning(fact, frozen))
+    named = {order.ref for order in (*unanswered, *frozen)}
+    if failing := [order for order in served if order.ref not in named and _needs_platform_team(order)]:
+        fact = "these orders fail, or have waited for the platform for over five minutes:"
+        warnings.append(_warning(fact, failing, f". The first reads {failing[0].cause}"))
     return warnings
 
 
-def _warning(fact: str, orders: Sequence[Order]) -> Check:
+def _warning(fact: str, orders: Sequence[Order], detail: str = "") -> Check:
     names = [order.ref.workflow_id for order in orders]
-    return warn(AREA, f"{fact} {some(names)}", f"c5c3-orders explain {names[0]}")
+    return warn(AREA, f"{fact} {some(names)}{detail}", f"c5c3-orders explain {names[0]}")
 
 
 def is_frozen(order: Order) -> bool:
@@ -49,6 +54,21 @@ def is_frozen(order: Order) -> bool:
         return False  # a frozen order can be deleted
     entries = (remedy(order.kind, condition.type, condition.reason) for condition in conditions_of(order.raw))
     return any(entry is not None and entry.frozen for entry in entries)
+
+
+def _needs_platform_team(order: Order) -> bool:
+    """True if a step has failed, or if a wait that only the platform team can end has lasted."""
+    if order.deleting or order.kind == CONTROL_PLANE.kind or ACCESS_REVOKED in order.reasons:
+        return False  # each has a check of its own
+    for condition in conditions_of(order.raw):
+        if condition.type == READY or condition.reason != order.reason:
+            continue  # later conditions only wait for the first
+        if condition.reason.endswith("Error"):
+            return True
+        entry = remedy(order.kind, condition.type, condition.reason)
+        if entry is not None and entry.who == "platform" and condition.last_transition_time is not None:
+            return datetime.now(UTC) - condition.last_transition_time > _LONG_WAIT
+    return False
 
 
 def _waits_for_keystone(order: Order, kind: OrderKind) -> bool:

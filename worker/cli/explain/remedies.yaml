@@ -612,10 +612,11 @@
           help: >-
             Read its conditions and events: `kubectl -n {plane_namespace} describe certificate order-db-openbao-client`
         OpenBaoError:
-          meaning: OpenBao is sealed, does not answer, or has refused a request.
+          meaning: A request to OpenBao has failed, there or in the MariaDB behind it. The message names the system.
           who: platform
           help: >-
-            Check it with `bao status`, and unseal it if necessary. If the message names a command of `c5c3-orders
+            If the message begins with the MariaDB, check its pods, its Service and any proxy before it. Otherwise
+            `bao status` shows whether OpenBao is sealed or down. If the message names a command of `c5c3-orders
             openbao`, run that. Then run `c5c3-orders resync {order}`.
         CredentialRefreshOverdue:
           meaning: >-
