@@ -142,6 +142,7 @@ REST = (
         (
             "e2e/tools/test_docs.py",
             "e2e/bare",
+            "e2e/outages/test_replicated_mariadb.py",
             "e2e/tools/test_placement.py",
             *_files("e2e/outages", "upgrade", "chart", "restore", "revoke", "prometheus", "taking_access"),
             *_ONE_OUTAGE_OF_EACH_SYSTEM,
@@ -174,7 +175,7 @@ PROVE = (
         "outages",
         (
             "e2e/tools/test_audit.py",
-            *_files("e2e/outages", "broker_tls", "audit", "keystone_rules"),
+            *_files("e2e/outages", "replicated_mariadb", "broker_tls", "audit", "keystone_rules"),
             "e2e/outages",
             "e2e/stack",
             "e2e",

@@ -18,6 +18,7 @@ from workflows.mariadbdatabase import manifests, reasons, schema
 from workflows.mariadbdatabase.delivery import LOGIN_KEYS, OPEN_CONNECTIONS
 from workflows.mariadbdatabase.manifests import (
     CONNECTIONS_LEFT,
+    CONNECTIONS_REMARK,
     REFRESH_PASSED_ON,
     REPLACES,
     REVOKED,
@@ -50,12 +51,12 @@ class ServerReport:
 
     dropped_user      the fingerprint of the delivered user, if it has lost its access
     lost_key          the order's key, if the schema no longer has it as its comment
-    connections_left  a revocation could not close the connections
+    connections_left  a remark, if a revocation could not close all connections
     """
 
     dropped_user: str = ""
     lost_key: str = ""
-    connections_left: bool = False
+    connections_left: str = ""
 
 
 NOTHING_REPORTED = ServerReport()
@@ -84,7 +85,7 @@ def decide_credential(order: DatabaseOrder, seen: Seen, report: ServerReport = N
     if report.lost_key:
         message += f" {_describe_lost_mark(order, report.lost_key)}"
     if revoked_up_to and revoked_up_to == _recorded(order, seen, CONNECTIONS_LEFT):
-        message += f" {OPEN_CONNECTIONS}"
+        message += f" {_recorded(order, seen, CONNECTIONS_REMARK) or OPEN_CONNECTIONS}"
     verdict = Verdict(
         type=reasons.DATABASE_READY,
         status=True,
@@ -177,8 +178,9 @@ def _not_reported_ready(order: DatabaseOrder, body: Body, reason: str, state: Ch
         meta = body["metadata"]
         message = (
             f"No credential from {creds_path(order.role_name)} yet: {message}. Its events have the cause (kubectl -n"
-            f" {meta['namespace']} describe externalsecret {meta['name']}); a database that was onboarded before there"
-            f" were orders needs {ONBOARDING} once more"
+            f" {meta['namespace']} describe externalsecret {meta['name']}). The MariaDB may be down or read-only."
+            f" If its root password or CA has changed, or it was onboarded before there were orders, it needs"
+            f" {ONBOARDING} once more"
         )
         if len(order.ref.name) > _LONGEST_NAME and state.child and not state.child.status.refresh_time:
             message = (
@@ -244,6 +246,7 @@ def _record_requests(order: DatabaseOrder, seen: Seen, report: ServerReport) -> 
         annotations[REVOKED] = secret.data["username"]  # the order is not Ready until another user is fetched
     if REVOKED_UP_TO in annotations and report.connections_left:
         annotations[CONNECTIONS_LEFT] = annotations[REVOKED_UP_TO]
+        annotations[CONNECTIONS_REMARK] = report.connections_left
     return (patch(manifests.external_secret(order), {"metadata": {"annotations": annotations}}),)
 
 

@@ -21,6 +21,7 @@ from workflows.delivery.secret import WantedSecret, decide_secret
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.schema import CHARACTER_SET
+from workflows.mariadbdatabase.servers import MAY_STAY_OPEN, is_replicated
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import mention
 from workflows.reconcile.times import parsed
@@ -32,10 +33,10 @@ LOGIN_KEYS = ("username", "password")
 KEYS = ("host", "port", "database", *LOGIN_KEYS)
 URL_KEY = "url"
 OPEN_CONNECTIONS = (
-    "Connections of the revoked logins may stay open, because OpenBao or the MariaDB has refused to close them. The"
+    f"{MAY_STAY_OPEN}, because OpenBao or the MariaDB has refused to close them. The"
     " worker's log has the cause. Ask the database's administrator to end them (SHOW PROCESSLIST, KILL)."
 )
-_CLOSED_CONNECTIONS = "Their connections are closed, except those to other servers of a replicated MariaDB."
+_CLOSED_CONNECTIONS = "Their connections are closed."
 _OBJECTS_STAY = "Views, triggers, routines and events that the old logins have created stay, and go on working."
 
 
@@ -55,8 +56,7 @@ class Content:
 
 def service(name: str, namespace: str, spec: Mapping[str, Any]) -> Address:
     """Returns the address of the MariaDB's Service that accepts writes. `spec` is the MariaDB's."""
-    has_replicas = any((spec.get(field) or {}).get("enabled") for field in ("replication", "galera"))
-    if has_replicas:
+    if is_replicated(spec):
         name = f"{name}-primary"  # the plain Service also reaches read-only replicas
     return Address(host=f"{name}.{namespace}.svc", port=spec.get("port") or PORT)
 
@@ -187,8 +187,10 @@ def skipped(provision: Verdict) -> Verdict:
 def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> LiveCredential:
     """Describes the delivered credential for `rotate`. Its generation is the Unix time at which it was fetched."""
     connections = _CLOSED_CONNECTIONS
-    if any(OPEN_CONNECTIONS in condition.get("message", "") for condition in status.get("conditions") or ()):
-        connections = OPEN_CONNECTIONS
+    for condition in status.get("conditions") or ():
+        _, beginning, rest = condition.get("message", "").partition(MAY_STAY_OPEN)  # the remark ends its message
+        if beginning:
+            connections = beginning + rest
     return LiveCredential(
         generation=_unix_time(status.get("credentialsRefreshedAt") or ""),
         revoked=_unix_time(status.get("credentialsRevokedUpTo") or ""),

@@ -61,6 +61,9 @@ REVOKED_UP_TO = "c5c3.io/revoked-up-to"
 CONNECTIONS_LEFT = "c5c3.io/connections-left"
 """Annotation of the ExternalSecret: the value of `REVOKED_UP_TO` at which connections could not be closed."""
 
+CONNECTIONS_REMARK = "c5c3.io/connections-remark"
+"""Annotation of the ExternalSecret: the remark on those connections for the order's condition. 0.4.0 wrote none."""
+
 SKIP = "Skip"
 """mariadb-operator's cleanup policy that keeps the schema when its Database is deleted."""
 

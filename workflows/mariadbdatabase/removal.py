@@ -43,7 +43,7 @@ CERTIFICATE_WAIT = timedelta(minutes=5)
 class Fate(Enum):
     """Says what happens to the schema of a deleted order, and to the schema's claim."""
 
-    KEPT = "it stays, and stays claimed"
+    KEPT = "it is left as it is, and its name stays claimed"
     RELEASED = "it is gone or foreign, and the order's claim is released"
     DROP = "it is dropped if it has the order's key"
     DROP_IF_EMPTY = "it is dropped if it has the order's key and no tables"
@@ -146,7 +146,8 @@ def describe_unrevoked(role: str) -> str:
     """
     return (
         f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
-        f" answer; if it is gone for good, run `bao lease revoke -force -prefix {creds_path(role)}`"
+        f" answer, refuses OpenBao or is read-only. The worker's log has the cause. If the MariaDB is gone for good,"
+        f" run `bao lease revoke -force -prefix {creds_path(role)}`"
     )
 
 
@@ -172,7 +173,8 @@ def describe_held(schema_name: str) -> str:
     """Names a schema that cannot be dropped because a session is using it."""
     return (
         f"schema {schema_name!r} to be dropped: a session holds it with an open transaction or a lock. Stop the program"
-        " that uses the schema, or have a database administrator end the session (SHOW PROCESSLIST, KILL)"
+        " that uses the schema, or have a database administrator end the session (SHOW PROCESSLIST, KILL). A prepared"
+        " XA transaction has no session: find it with XA RECOVER, and end it with XA ROLLBACK"
     )
 
 

@@ -104,8 +104,11 @@ def _fail_if_foreign(schema: str, key: str) -> str:
 
 
 def _drop(schema: str) -> str:
-    """Returns the DROP. It waits only a second for a lock, because OpenBao issues no credential meanwhile."""
-    return f"SET STATEMENT lock_wait_timeout=1 FOR DROP DATABASE IF EXISTS `{schema}`"
+    """Returns the DROP. It waits only a second for a lock, because OpenBao issues no credential meanwhile.
+
+    A prepared XA transaction holds only the locks of InnoDB, which has a time limit of its own.
+    """
+    return f"SET STATEMENT lock_wait_timeout=1, innodb_lock_wait_timeout=1 FOR DROP DATABASE IF EXISTS `{schema}`"
 
 
 def _select_tables(schema: str) -> str:

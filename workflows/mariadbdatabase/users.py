@@ -1,7 +1,8 @@
 """The SQL users that OpenBao issues for a schema: the role that makes and ends them, and the checks on them.
 
 A view, trigger, routine or event runs as the user that has created it, and fails once that user is dropped. So a user
-that defines such an object is locked when its lease ends, and keeps its grant. A locked user counts as ended.
+that defines such an object is locked when its lease ends, and keeps its grant. A locked user counts as ended. So
+does a grant without its account, which the restore of a logical backup of Galera leaves.
 
 A connection outlasts its user. That of a locked user keeps all its rights. That of a dropped user keeps those on its
 current schema, by the schema's name. So access has ended only when the connections are closed.
@@ -27,7 +28,7 @@ _GRANT = re.compile(r"GRANT ALL PRIVILEGES ON `((?:[A-Za-z0-9]|\\?_)+)`")
 
 _ISSUED = "v-%-order.%"
 """Matches the user names that OpenBao's default template gives to the roles of orders."""
-_LOCKED = "SELECT User FROM mysql.global_priv WHERE JSON_CONTAINS(Priv, 'true', '$.account_locked')"
+_UNLOCKED = "SELECT User FROM mysql.global_priv WHERE JSON_CONTAINS(Priv, 'true', '$.account_locked') IS NOT TRUE"
 
 # MariaDB's error numbers
 _NO_SUCH_CONNECTION = 1094
@@ -106,7 +107,7 @@ def _escaped(schema: str) -> str:
 
 
 def checking(username: bytes, keystone_namespace: str) -> Role:
-    """Returns the role that fails with `TAKEN` if the user is locked or has no grant. It changes nothing."""
+    """Returns the role that fails with `TAKEN` if the user is missing, locked or without a grant."""
     unusable = f"SELECT 1 FROM DUAL WHERE NOT EXISTS({_select_login(username)})"
     return statement_role(keystone_namespace, fail_if_any(unusable))
 
@@ -123,7 +124,7 @@ def without_logins(users: Users) -> Role:
 
 def select_logins(schema: str) -> str:
     """Returns the query for the schema's issued users that can log in. Messages quote it, so it has no backslash."""
-    return f"{_select_issued(schema)} AND User NOT IN ({_LOCKED})"
+    return f"{_select_issued(schema)} AND User IN ({_UNLOCKED})"
 
 
 def describe_lock(schema: str, delivered: bytes = b"") -> str:
@@ -137,11 +138,11 @@ def describe_lock(schema: str, delivered: bytes = b"") -> str:
 
 
 def _select_login(username: bytes) -> str:
-    return f"SELECT User FROM mysql.db WHERE User=X'{username.hex()}' AND User NOT IN ({_LOCKED})"
+    return f"SELECT User FROM mysql.db WHERE User=X'{username.hex()}' AND User IN ({_UNLOCKED})"
 
 
 def _select_locked(schema: str) -> str:
-    return f"{_select_issued(schema)} AND User IN ({_LOCKED})"
+    return f"{_select_issued(schema)} AND User NOT IN ({_UNLOCKED})"
 
 
 def _select_issued(schema: str) -> str:
@@ -170,6 +171,11 @@ def closing(users: Users, *, drop_locked: bool = False) -> Role:
     return statement_role(users.keystone_namespace, _failing_if_refused(" ".join(work)))
 
 
+def closing_leftovers(schema: str, keystone_namespace: str) -> Role:
+    """Returns the role that closes the connections to a dropped schema. It does nothing if a schema has the name."""
+    return statement_role(keystone_namespace, _failing_if_refused(_unless_it_exists(schema, _kill(schema))))
+
+
 def stop_events(schema: str) -> str:
     """Returns the statement that stops the events of a schema that is about to be dropped. It ignores a refusal.
 
@@ -189,8 +195,12 @@ def free_name(schema: str) -> str:
 
     It does nothing if a schema has the name. It fails with `TAKEN` if the server refuses to close a connection.
     """
+    return _failing_if_refused(_unless_it_exists(schema, f"{_kill(schema)} {_drop_locked(schema)}"))
+
+
+def _unless_it_exists(schema: str, work: str) -> str:
     exists = f"EXISTS(SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}')"
-    return _failing_if_refused(f"IF NOT {exists} THEN {_kill(schema)} {_drop_locked(schema)} END IF;")
+    return f"IF NOT {exists} THEN {work} END IF;"
 
 
 def _failing_if_refused(work: str) -> str:
@@ -212,8 +222,10 @@ def _kill(schema: str, delivered: bytes = b"") -> str:
         cases.append(f"(BINARY p.USER LIKE '{_ISSUED}' AND BINARY p.DB={_as_stored(schema)})")
     if delivered:
         cases.append(f"BINARY p.USER=X'{delivered.hex()}'")
+    # While a replica runs a tenant's trigger, it lists its replication thread under the trigger's definer.
+    is_client = "p.COMMAND NOT LIKE 'Slave%'"
     return f"""
-        FOR s IN (SELECT p.ID FROM information_schema.PROCESSLIST p WHERE {" OR ".join(cases)}) DO
+        FOR s IN (SELECT p.ID FROM information_schema.PROCESSLIST p WHERE {is_client} AND ({" OR ".join(cases)})) DO
             KILL CONNECTION s.ID;
         END FOR;
     """

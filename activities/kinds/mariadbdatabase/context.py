@@ -11,14 +11,15 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 
-from activities.clients.errors import OpenBaoError
-from activities.clients.kube.cluster import Object
+from activities.clients.errors import ClusterError, NotServed, OpenBaoError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import BadKubeconfig, Unregistered
 from activities.clients.openbao.stores import OtherProvider, bao_of, stored_bao
 from activities.delivery.stores import store_fault
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import LEASE, SECRET, VAULT_DYNAMIC_SECRET
+from workflows.api.kinds import DATABASE, LEASE, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, Bao, Vault
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.mariadbdatabase import manifests, reasons
@@ -149,6 +150,27 @@ async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
     await guard.check()
     await ctx.management.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
     _log.warning("the client certificate for OpenBao is from a former authority, reissuing it", extra=ctx.log)
+
+
+async def keystone_cluster(ctx: DatabaseContext) -> Cluster:
+    """Returns the cluster with the MariaDB. If the plane is gone, that is assumed to be the management cluster."""
+    name = ctx.inputs.plane.keystone_cluster if ctx.inputs.plane else ""
+    try:
+        return await ctx.clusters.get(name)
+    except (Unregistered, BadKubeconfig) as error:
+        raise ClusterError(f"reaching Keystone's cluster {name}", 0, "Unregistered", str(error)) from None
+
+
+async def mariadb_name(ctx: DatabaseContext) -> str:
+    """Returns the name of the plane's MariaDB, or an empty string. Without the plane, only the Database has it."""
+    if plane := ctx.inputs.plane:
+        return plane.database.cluster_ref.name if plane.database else ""
+    name = manifests.database_name(ctx.inputs.ref)
+    with suppress(NotServed):
+        listed = await ctx.management.list(DATABASE, ctx.inputs.order.plane_namespace, name=name)
+        for database in listed["items"]:
+            return str(database["spec"]["mariaDbRef"].get("name", ""))
+    return ""
 
 
 async def read_client(ctx: DatabaseContext) -> dict[str, bytes]:

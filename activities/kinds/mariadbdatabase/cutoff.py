@@ -6,16 +6,17 @@ order makes both again, and External Secrets fetches at once.
 
 from __future__ import annotations
 
-from activities.clients.errors import ClusterError, NotServed, OpenBaoError
-from activities.clients.kube.clusters import BadKubeconfig, Unregistered
+from activities.clients.errors import NotServed, OpenBaoError
 from activities.kinds.mariadbdatabase import unrevoked
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     find_openbao,
+    keystone_cluster,
     read_client,
     request_deadline,
 )
-from activities.kinds.mariadbdatabase.revocation import End, confirm_end, own_users, remove_role
+from activities.kinds.mariadbdatabase.revocation import End, confirm_end, confirm_servers, own_users, remove_role
+from activities.kinds.mariadbdatabase.servers import Servers
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
@@ -23,7 +24,7 @@ from workflows.api.lockout import Lockout
 from workflows.api.openbao import CLIENT
 from workflows.children.progress import Progress, done, impossible, nothing_to_do, of_removal, pending
 from workflows.children.removal import decide_removal
-from workflows.mariadbdatabase import delivery, kind, manifests, removal, users
+from workflows.mariadbdatabase import kind, manifests, removal, users
 
 _WHAT = "database users"
 
@@ -65,13 +66,14 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
 
         schema_name = record.schema_name if record else await _declared_schema(ctx)
         own = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
+        servers = await Servers.read(ctx)
         async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(ctx.guard)) as session:
             await ctx.guard.check()
             end = await confirm_end(ctx, session, own)
-        if end is End.LOGINS_LEFT:
-            remedy = users.describe_lock(own.schema, own.delivered)
-            return impossible(_WHAT, f"OpenBao has no lease for some of them. {remedy}.")
-        remark = delivery.OPEN_CONNECTIONS if end is End.UNCONFIRMED else ""
+            if end is End.LOGINS_LEFT:
+                remedy = users.describe_lock(own.schema, own.delivered)
+                return impossible(_WHAT, f"OpenBao has no lease for some of them. {remedy}.")
+            remark = await confirm_servers(session, own, servers, end)
         if not could_fetch:
             return done(_WHAT, remark)
         removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
@@ -94,10 +96,8 @@ async def _declared_schema(ctx: DatabaseContext) -> str:
     """Returns the schema that the order's Database names, or an empty string. A lockout does not read the order."""
     name = manifests.database_name(ctx.inputs.ref)
     try:
-        keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
+        keystone = await keystone_cluster(ctx)
         listed = await keystone.list(DATABASE, ctx.plane.keystone_namespace, name=name)
     except NotServed:
         return ""
-    except (Unregistered, BadKubeconfig) as error:
-        raise ClusterError("reaching Keystone's cluster", 0, "Unregistered", str(error)) from None
     return next((manifests.schema_of(raw["spec"], name) for raw in listed["items"]), "")

@@ -28,7 +28,8 @@ from activities.kinds.mariadbdatabase.context import (
     request_deadline,
 )
 from activities.kinds.mariadbdatabase.delivery import deliver_database
-from activities.kinds.mariadbdatabase.revocation import End, confirm_end, own_users, try_closing
+from activities.kinds.mariadbdatabase.revocation import End, confirm_end, confirm_servers, own_users, try_closing
+from activities.kinds.mariadbdatabase.servers import Servers
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
@@ -112,9 +113,9 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
                 return unwritten
             report = await _ask_server(ctx, projection.seen, session, inputs.user)
             if credential.must_revoke(order, projection.seen) and ctx.guard is not None:
-                end = await _revoke_all(ctx, ctx.guard, session)
+                remark = await _revoke_all(ctx, ctx.guard, session)
                 # The record of the revocation requests the next user, so a dropped user needs no request of its own.
-                report = replace(report, dropped_user="", connections_left=end is End.UNCONFIRMED)
+                report = replace(report, dropped_user="", connections_left=remark)
     elif ctx.inputs.order.status.get("roleName") != order.role_name:
         return _role_is_due(ctx)  # the poll of a waiting order relies on the status, or it would log in every time
     return await _fetch(ctx, projection, report)
@@ -232,8 +233,12 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session, *, h
     if not key:
         return None  # CobaltCore or an earlier release has made the schema, so the server cannot name its owner
 
-    await ctx.guard.check()
     namespace = ctx.plane.keystone_namespace
+    if order.new:
+        servers = await Servers.read(ctx)
+        await ctx.guard.check()
+        await servers.close_leftovers(session, order.schema_name, namespace)
+    await ctx.guard.check()
     claiming = schema.claiming(order.schema_name, key, namespace, is_new=order.new)
     owning = schema.owning(order.schema_name, key, namespace)
     try:
@@ -284,14 +289,16 @@ def _role_is_due(ctx: DatabaseContext) -> Decision:
     return provision.role_unwritten(ctx.order)
 
 
-async def _revoke_all(ctx: DatabaseContext, guard: WriteGuard, session: Session) -> End:
+async def _revoke_all(ctx: DatabaseContext, guard: WriteGuard, session: Session) -> str:
     """Ends every login of the order, and closes their connections. Raises `OpenBaoError` if a user can still log in.
 
-    Call it before the next credential is fetched, because it would revoke that one too.
+    Call it before the next credential is fetched, because it would revoke that one too. Returns a remark if
+    connections may stay.
     """
     own = await own_users(ctx, ctx.schema_name, ctx.plane.keystone_namespace)
+    servers = await Servers.read(ctx)
     await guard.check()
-    await try_closing(ctx, session, own)
+    await try_closing(ctx, session, own, servers)
     await session.revoke(ctx.role_name)
     end = await confirm_end(ctx, session, own)
     if end is End.LOGINS_LEFT:
@@ -299,7 +306,7 @@ async def _revoke_all(ctx: DatabaseContext, guard: WriteGuard, session: Session)
         text = f"an SQL user still has access, because OpenBao has no lease for it. {remedy}"
         raise OpenBaoError(text, transient=False)
     _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.role_name})
-    return end
+    return await confirm_servers(session, own, servers, end)
 
 
 async def _ask_server(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> ServerReport:

@@ -6,30 +6,34 @@ stages do not wait for each other, so a controller that is down delays only its 
 The first stage needs the plane's client certificate. If that stays away, the removal goes on after five minutes without
 the revocation. The schema then stays claimed, and `unrevoked` records the users that are left.
 
+The name also stays claimed unless every server of a replicated MariaDB has confirmed the end of the access, because a
+remaining connection would open the next schema of that name. The schema is dropped all the same.
+
 If the plane is gone, there is no second chance. OpenBao then gets a short time limit, and its errors are only logged.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
 from http import HTTPStatus
 
-from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersStay
+from activities.clients.errors import NotServed, OpenBaoError, UsersStay
 from activities.clients.kube.cluster import Cluster
-from activities.clients.kube.clusters import BadKubeconfig, Unregistered
 from activities.kinds.mariadbdatabase import unrevoked
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     find_openbao,
     is_issued,
+    keystone_cluster,
     read_claim,
     read_client,
     request_deadline,
 )
-from activities.kinds.mariadbdatabase.revocation import End, confirm_end, fetched_user, remove_role
+from activities.kinds.mariadbdatabase.revocation import End, confirm_end, fetched_user, own_users, remove_role
 from activities.kinds.mariadbdatabase.schema import LeavingSchema, drop_schema, find_schema, free_name, settle_claim
 from activities.kinds.mariadbdatabase.unrevoked import Unrevoked
 from activities.projection.guard import WriteGuard
@@ -78,7 +82,7 @@ async def stop_fetching(shared: StepContext) -> Removing:
 @implements(kind.REMOVE_SCHEMA)
 async def remove_schema(shared: StepContext) -> Removing:
     ctx = DatabaseContext.of(shared)
-    keystone = await _keystone_cluster(ctx)
+    keystone = await keystone_cluster(ctx)
     async with ctx.projection_over({DATABASE: keystone}, may_lack=_kinds_that_may_lack(ctx)) as projection:
         await side_by_side(
             *(projection.follow(children.resource, ctx.namespace_of(children)) for children in _with_schema(ctx))
@@ -173,7 +177,7 @@ async def _may_have_users(ctx: DatabaseContext, record: Unrevoked | None) -> boo
                 return False
         if not ctx.order.mariadb:
             return False
-        keystone = await _keystone_cluster(ctx)
+        keystone = await keystone_cluster(ctx)
         server = await ctx.read_once(keystone, MARIADB, plane.keystone_namespace, ctx.order.mariadb)
     except NotServed:
         if _needs_operators(ctx):
@@ -216,6 +220,11 @@ async def _remove_schema(
     if is_first_attempt or leaving.fate.drops:
         bao = await _revoke_again(ctx, guard, log=is_first_attempt)
 
+    # This comes before the drop, because a tenant's lock on another server would stall that server in the DROP.
+    is_confirmed = await _confirm_servers(ctx, guard, leaving)
+    if not is_confirmed and leaving.fate is Fate.UNKEYED:
+        await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT)  # only the Database may have reserved the name
+
     def decide(seen: Seen) -> Removing:
         removing = _decide(ctx, seen, leaving.fate)
         if ctx.plane_is_gone and leaving.fate.drops and bao is not None:
@@ -226,7 +235,7 @@ async def _remove_schema(
     removing = await projection.drive(decide)
     if leaving.fate.drops:
         # The drop follows the Database's deletion, because mariadb-operator recreates the schema of a live Database.
-        waiting_for = await _drop(ctx, guard, bao, leaving)
+        waiting_for = await _drop(ctx, guard, bao, leaving, keeps_name=not is_confirmed)
         return Removing(left=(*waiting_for, *removing.left))
     # mariadb-operator may still drop the schema by its name, so the name stays claimed while the Database exists.
     if not removing.left or ctx.plane_is_gone:
@@ -234,11 +243,38 @@ async def _remove_schema(
         has_users_left = leaving.fate is Fate.UNKEYED and await unrevoked.read(ctx) is not None
         if leaving.fate is Fate.UNKEYED and not has_users_left:
             await _free_name(ctx, guard, leaving)
-        await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT if has_users_left else leaving.fate)
+        keeps_name = has_users_left or not is_confirmed
+        await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT if keeps_name else leaving.fate)
     return removing
 
 
-async def _drop(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None, leaving: LeavingSchema) -> tuple[str, ...]:
+async def _confirm_servers(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSchema) -> bool:
+    """Closes the order's connections on each server of a replicated MariaDB. Returns False if some may stay."""
+    if not leaving.servers.are_several:
+        return True
+    # Without the plane, the order's Database has been found, so it may have had users.
+    if not ctx.plane_is_gone and not await _may_have_users(ctx, None):
+        return True
+    bao = await _find_openbao(ctx)
+    client = await read_client(ctx)
+    own = await own_users(ctx, ctx.schema_name, leaving.namespace)
+    if not own.schema:
+        return True  # another order has claimed the name
+    is_confirmed = False
+    if bao is not None and is_issued(client):
+        with _logging_errors_without_plane(ctx, "connections may be left"):
+            async with ctx.openbao.session(bao, client, request_deadline(guard, _time_limit(ctx))) as session:
+                await guard.check()
+                is_confirmed = not await leaving.servers.confirm(session, own)
+    if not is_confirmed and leaving.fate is not Fate.KEPT:
+        text = "the name %r stays claimed, because connections may be left. To release it, order and delete it again"
+        _log.warning(text, ctx.schema_name, extra=ctx.log)
+    return is_confirmed
+
+
+async def _drop(
+    ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None, leaving: LeavingSchema, *, keeps_name: bool
+) -> tuple[str, ...]:
     """Drops the schema if it is the order's own. Returns what the drop waits for, or nothing when it is done.
 
     The claim is released right after the drop, so that a later attempt cannot drop a new schema of this name.
@@ -253,7 +289,7 @@ async def _drop(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None, leavin
             return (removal.describe_held(ctx.schema_name),)
         else:
             raise
-    await settle_claim(ctx, guard, leaving.claim_name, fate)
+    await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT if keeps_name else fate)
     return ()
 
 
@@ -272,13 +308,19 @@ async def _free_name(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSc
 
 async def _revoke(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None) -> bool:
     """Revokes the leases and deletes the role. Returns True if both are gone."""
-    try:
+    with _logging_errors_without_plane(ctx, "OpenBao leases may be left"):
         return await remove_role(ctx, bao, guard, _time_limit(ctx))
+    return False
+
+
+@contextmanager
+def _logging_errors_without_plane(ctx: DatabaseContext, consequence: str) -> Iterator[None]:
+    try:
+        yield
     except OpenBaoError as error:
         if not ctx.plane_is_gone:
             raise
-        _log.error("the ControlPlane is gone, and OpenBao leases may be left: %s", error, extra=ctx.log)
-        return False
+        _log.error("the ControlPlane is gone, and %s: %s", consequence, error, extra=ctx.log)
 
 
 async def _revoke_again(ctx: DatabaseContext, guard: WriteGuard, *, log: bool) -> Bao | None:
@@ -302,7 +344,7 @@ async def _describe_kept_role(ctx: DatabaseContext, bao: Bao | None) -> str:
         cause = "the OpenBao client certificate is gone"
     else:
         cause = "OpenBao has failed"
-    return f'{cause}; database role "{ctx.role_name}" stays in OpenBao'
+    return f'{cause}; leaving database role "{ctx.role_name}" to its TTLs'
 
 
 async def _delete(ctx: DatabaseContext, children: Children) -> Removing:
@@ -335,15 +377,6 @@ async def _unready_server(ctx: DatabaseContext, keystone: Cluster, seen: Seen) -
             raise
         return ()
     return removal.describe_unready(child_of(MARIADB, raw)) if raw else ()
-
-
-async def _keystone_cluster(ctx: DatabaseContext) -> Cluster:
-    """Returns the cluster with the MariaDB. If the plane is gone, that is assumed to be the management cluster."""
-    name = ctx.inputs.plane.keystone_cluster if ctx.inputs.plane else ""
-    try:
-        return await ctx.clusters.get(name)
-    except (Unregistered, BadKubeconfig) as error:
-        raise ClusterError(f"reaching Keystone's cluster {name}", 0, "Unregistered", str(error)) from None
 
 
 async def _find_openbao(ctx: DatabaseContext) -> Bao | None:

@@ -2,32 +2,36 @@
 
 Connections are closed before the logins end, because a dropped user's connection that has left the schema can no longer
 be recognised, and may hold locks. They are closed again afterwards, because programs reconnect. `confirm_end` then asks
-the MariaDB, because a revocation also succeeds after OpenBao has lost its leases.
+the MariaDB, because a revocation also succeeds after OpenBao has lost its leases. `servers` does the same on each
+server of a replicated MariaDB.
 """
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from contextlib import suppress
 from enum import Enum
 from http import HTTPStatus
 
-from activities.clients.errors import NotServed, OpenBaoError, UsersStay
+from activities.clients.errors import ClusterError, OpenBaoError, UsersStay
 from activities.clients.openbao.sessions import Session
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     decoded,
     is_issued,
+    mariadb_name,
     read_claim,
     read_client,
     reissuing_untrusted_certificate,
     request_deadline,
 )
+from activities.kinds.mariadbdatabase.servers import Servers
 from activities.projection.guard import WriteGuard
-from workflows.api.kinds import DATABASE, SECRET
+from workflows.api.kinds import SECRET
 from workflows.api.openbao import Bao
 from workflows.delivery.database_engine import Role, keystone_namespace_of
-from workflows.mariadbdatabase import manifests, schema, users
+from workflows.mariadbdatabase import delivery, manifests, schema, users
 from workflows.mariadbdatabase.users import Users
 
 _log = logging.getLogger(__name__)
@@ -83,12 +87,16 @@ async def _revoke_role(ctx: DatabaseContext, session: Session, stored: Role) -> 
         # The role of an earlier release would drop the definers. OpenBao keeps the fields that a write omits.
         await session.write_role(ctx.role_name, {"revocation_statements": users.revocation(schema_name)})
     own = await own_users(ctx, schema_name, keystone_namespace_of(stored))
-    await try_closing(ctx, session, own)
+    servers = Servers(ctx)
+    # Keystone's cluster must not keep the logins from ending. The confirmation reads the servers again.
+    with suppress(ClusterError, TimeoutError):
+        servers = await asyncio.wait_for(Servers.read(ctx), _CLOSING_SECONDS)
+    await try_closing(ctx, session, own, servers)
     await session.revoke(ctx.role_name)
-    await try_closing(ctx, session, own)
+    await try_closing(ctx, session, own, servers)
 
 
-async def try_closing(ctx: DatabaseContext, session: Session, own: Users) -> None:
+async def try_closing(ctx: DatabaseContext, session: Session, own: Users, servers: Servers) -> None:
     """Closes the users' connections. A failure is only logged, because it must not keep the logins from ending."""
     if not own.are_known:
         return
@@ -97,6 +105,7 @@ async def try_closing(ctx: DatabaseContext, session: Session, own: Users) -> Non
             _log.info("the MariaDB refuses to close connections", extra=ctx.log)
     except OpenBaoError as error:
         _log.info("connections to the MariaDB could not be closed: %s", error, extra=ctx.log)
+    await servers.close(session, own)
 
 
 async def confirm_end(ctx: DatabaseContext, session: Session, own: Users, *, drop_locked: bool = False) -> End:
@@ -123,6 +132,13 @@ async def confirm_end(ctx: DatabaseContext, session: Session, own: Users, *, dro
     return End.UNCONFIRMED
 
 
+async def confirm_servers(session: Session, own: Users, servers: Servers, end: End) -> str:
+    """Follows `confirm_end` on each server. Returns a remark for the user if connections may stay anywhere."""
+    if own.are_known and (remark := await servers.confirm(session, own)):
+        return remark
+    return delivery.OPEN_CONNECTIONS if end is End.UNCONFIRMED else ""
+
+
 def refuses_statements(error: OpenBaoError) -> bool:
     """True if OpenBao runs no statements for the product, as with CobaltCore's policy or onboarding."""
     return error.closed or error.status == HTTPStatus.FORBIDDEN
@@ -144,20 +160,10 @@ async def fetched_user(ctx: DatabaseContext) -> bytes:
 
 async def _is_claimed_by_another(ctx: DatabaseContext, schema_name: str) -> bool:
     order = ctx.inputs.order
+    mariadb = await mariadb_name(ctx)
     if plane := ctx.inputs.plane:
-        mariadb = plane.database.cluster_ref.name if plane.database else ""
         name = manifests.claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, mariadb, schema_name)
     else:
-        name = manifests.claim_of(order.plane_key, "", order.plane_namespace, await _former_server(ctx), schema_name)
+        name = manifests.claim_of(order.plane_key, "", order.plane_namespace, mariadb, schema_name)
     claim = await read_claim(ctx, name)
     return claim is not None and claim.holder != ctx.inputs.ref.workflow_id
-
-
-async def _former_server(ctx: DatabaseContext) -> str:
-    """Returns the name of the MariaDB of a plane that is gone. Only the order's Database may still have it."""
-    name = manifests.database_name(ctx.inputs.ref)
-    with suppress(NotServed):
-        listed = await ctx.management.list(DATABASE, ctx.inputs.order.plane_namespace, name=name)
-        for database in listed["items"]:
-            return str(database["spec"]["mariaDbRef"].get("name", ""))
-    return ""

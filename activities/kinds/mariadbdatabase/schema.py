@@ -10,6 +10,7 @@ from activities.clients.kube.cluster import Cluster
 from activities.clients.openbao.sessions import Session
 from activities.kinds.mariadbdatabase.context import DatabaseContext, read_claim, read_client, request_deadline
 from activities.kinds.mariadbdatabase.revocation import refuses_statements
+from activities.kinds.mariadbdatabase.servers import Servers
 from activities.projection import claims
 from activities.projection.guard import WriteGuard
 from workflows.api.kinds import MARIADB
@@ -38,6 +39,7 @@ class LeavingSchema:
     key: str
     had_database: bool
     fate: Fate
+    servers: Servers
 
 
 async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> LeavingSchema | None:
@@ -66,6 +68,7 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> Lea
         key=claim.key if claim else "",
         had_database=had_database,
         fate=removal.decide_fate(ctx.inputs.ref, order, claim),
+        servers=await Servers.read(ctx),
     )
 
 
@@ -127,6 +130,7 @@ async def free_name(ctx: DatabaseContext, session: Session, leaving: LeavingSche
 
     A refusal holds nothing, because the next schema of this name is created only after the same statement.
     """
+    await leaving.servers.close_leftovers(session, ctx.schema_name, leaving.namespace)
     try:
         await session.run(ctx.checking_role_name, schema.freeing(ctx.schema_name, leaving.namespace))
     except OpenBaoError as error:

@@ -11,7 +11,7 @@ from deploy.local.parts import mariadb
 from tests.support.stack.databases import estate
 from tests.support.stack.shell import Shell
 from tests.support.stack.sql_program import OBJECTS, as_root, dump_as_root, is_open, program_on
-from tests.support.stack.stage import condition, unique
+from tests.support.stack.stage import condition, unique, until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -146,3 +146,32 @@ async def test_delivered_user_that_an_administrator_has_locked_is_replaced(groun
     await order.resync()
     await order.is_ready()
     assert await order.logs_in(await order.delivered())
+
+
+async def test_grant_that_a_restore_has_left_without_its_account_is_no_login(ground):
+    order = ground.database(unique("no-account"), policy="Delete")
+    async with program_on(order, OBJECTS[:1]):
+        user = (await order.delivered())["username"]
+        await as_root(order.stage, f"DELETE FROM mysql.global_priv WHERE User='{user}'", "FLUSH PRIVILEGES")
+        await order.resync()
+        await order.is_ready()
+        assert await order.logs_in(await order.delivered())
+        await order.delete()
+        await order.gone(60)
+        await order.left_nothing()
+
+
+async def test_deletion_names_a_prepared_xa_transaction_and_goes_on_after_its_rollback(ground):
+    order = ground.database(unique("prepared"), policy="Delete")
+    async with program_on(order, objects=()):
+        xid = f"'{order.name}'"
+        insert = f"INSERT INTO {order.effective}.t VALUES (1)"
+        await order.sql(await order.delivered(), f"XA START {xid}", insert, f"XA END {xid}", f"XA PREPARE {xid}")
+        try:
+            await order.delete()
+            await until(order.live, lambda live: "XA RECOVER" in condition(live, "Ready")["message"], 40)
+        finally:
+            await as_root(order.stage, f"XA ROLLBACK {xid}")
+        await order.resync()
+        await order.gone()
+        await order.left_nothing()

@@ -353,7 +353,7 @@ async def test_connection_limit_counts_for_each_login(bank):
 async def test_statements_of_the_manual_lock_a_user_and_mend_a_dropped_definer(bank):
     bank.sql("CREATE DATABASE manual")
     user, connect, _ = bank.issue("manual")
-    list_logins, lock = blocks(ROOT / "docs/how-to/restore.md", "sql")
+    list_logins, lock, mend_account = blocks(ROOT / "docs/how-to/restore.md", "sql")
     list_objects, mend, list_connections = blocks(ROOT / "docs/upgrades.md", "sql")
 
     def run(block):
@@ -369,3 +369,29 @@ async def test_statements_of_the_manual_lock_a_user_and_mend_a_dropped_definer(b
         assert str(connection.thread_id()) in run(list_connections)
     run(mend)
     assert bank.sql("CALL manual.p(1)", "SELECT a FROM manual.v") == ["2"]
+
+    bank.sql(f"DELETE FROM mysql.global_priv WHERE User='{user}'", "FLUSH PRIVILEGES")
+    assert (run(list_logins), len(run(list_objects))) == ([], 4)
+    run(mend_account)
+    assert bank.sql("SELECT a FROM manual.v") == ["2"]
+
+
+async def test_user_with_the_manuals_privileges_can_take_the_place_of_root(bank, session):
+    bank.sql(
+        "CREATE USER issuer IDENTIFIED BY 'its-password'",
+        "GRANT CREATE USER, PROCESS, CONNECTION ADMIN ON *.* TO issuer",
+        "GRANT SELECT ON mysql.* TO issuer",
+        "GRANT ALL PRIVILEGES ON `team%`.* TO issuer WITH GRANT OPTION",
+    )
+    tenant = Tenant("openstack", "issuer", f"127.0.0.1:{bank.stack.ports['mariadb']}")
+    config = {**tenant.connection("its-password"), "username": "issuer"}
+    openbao.connection(bank.stack).client().write_data(f"database/mariadb/config/{tenant.name}", data=config)
+    assert await session.run(NAME, claiming("team_a", "u1", "issuer", is_new=True))
+    user, connect, end_lease = bank.issue("team_a", "issuer")
+    connection = connect(*TABLES, *OBJECTS[:2])
+    end_lease()
+    assert await session.run(NAME, closing(Users("team_a", b"", "issuer"), drop_locked=True))
+    assert (is_open(connection), bank.has_user(user)) == (False, True)
+    assert await session.run(NAME, dropping("team_a", "u1", "issuer", with_data=True))
+    assert await session.run(NAME, freeing("team_a", "issuer"))
+    assert not bank.has_user(user)

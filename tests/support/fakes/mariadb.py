@@ -74,6 +74,10 @@ class FakeMariaDB:
     def comments(self) -> dict[str, str]:
         return {name: schema.comment for name, schema in self.schemas.items()}
 
+    def replica(self) -> FakeMariaDB:
+        """Returns another server with the same data. It lags once a test gives it a copy of `users`."""
+        return FakeMariaDB(self.schemas, self.users, self.locked, trespasses=self.trespasses)
+
     def connect(self, user: str, *, to_schema: bool = True) -> Connection:
         schema, order = self.users[user]
         self.connections.append(Connection(user, schema if to_schema else "", order))
@@ -182,12 +186,12 @@ _STATEMENTS: Mapping[str, Callable[..., None]] = {
     r"^SET .*SCHEMA_NAME='(\w+)' AND SCHEMA_COMMENT='([\w-]+)'": FakeMariaDB._fail_unless_present,
     r"^SET .*TABLE_SCHEMA='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_used,
     r"^SET .*SCHEMA_NAME='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_by_hand,
-    r"^SET .*REPLACE\(Db.*?=[^']*'(\w+)'.*account_locked'\)\)( AND NOT EXISTS)?": FakeMariaDB._fail_with_users,
+    r"^SET .*REPLACE\(Db.*?=[^']*'(\w+)'.* IS NOT TRUE\)( AND NOT EXISTS)?": FakeMariaDB._fail_with_users,
     r"^SET .*NOT EXISTS.* User=X'(\w+)'.*account_locked": FakeMariaDB._fail_without_grant,
     r"^SET .* User=X'(\w+)'.*account_locked": FakeMariaDB._fail_with_grant,
     r"^SET .*TABLE_SCHEMA='(\w+)'": FakeMariaDB._fail_if_full,
     r"^CREATE DATABASE IF NOT EXISTS `(\w+)`(?: COLLATE (\w+))?(?:.* COMMENT '([\w-]+)')?": FakeMariaDB._create,
-    r"^(SET STATEMENT lock_wait_timeout=1 FOR )?DROP DATABASE IF EXISTS `(\w+)`": FakeMariaDB._drop,
+    r"^(SET STATEMENT lock_wait_timeout=1.* FOR )?DROP DATABASE IF EXISTS `(\w+)`": FakeMariaDB._drop,
     r"^CREATE USER '([\w-]+)'": FakeMariaDB._create_user,
     r"^ALTER USER IF EXISTS '([\w-]+)'@'%' ACCOUNT LOCK": FakeMariaDB.lock,
     r"^\[\"BEGIN NOT ATOMIC (.*KILL CONNECTION.*)": FakeMariaDB._kill,

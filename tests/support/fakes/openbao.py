@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import re
 from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import Executor, Future
 from contextlib import asynccontextmanager
@@ -33,6 +35,7 @@ class FakeOpenBao(OpenBao):
     calls    the product's operations so far
     refuse   the error to raise, by operation
     servers  the address of each session
+    members  the servers of a replicated MariaDB to which it has a connection. With `members_hang`, none answers
     """
 
     def __init__(self, mariadb: FakeMariaDB) -> None:
@@ -45,6 +48,8 @@ class FakeOpenBao(OpenBao):
         self.calls: list[str] = []
         self.refuse: dict[str, OpenBaoError] = {}
         self.servers: list[Bao] = []
+        self.members: list[FakeMariaDB] = []
+        self.members_hang = False
         self._users = 0
         self._issued_with: dict[str, Body] = {}
 
@@ -108,11 +113,19 @@ class FakeOpenBao(OpenBao):
     def _issue(self, name: str) -> tuple[int, Body]:
         if name not in self.roles:
             return 400, {"errors": [f"unknown role: {name}"]}
+        server = self.mariadb
+        connection = self.roles[name]["db_name"]
+        if number := connection.partition(".")[2]:
+            if int(number) >= len(self.members):
+                return 500, {"errors": [f'failed to find entry for connection with name: "{connection}"']}
+            server = self.members[int(number)]
+            statements = str(self.roles[name]["creation_statements"])
+            assert not re.search("CREATE|ALTER|DROP|GRANT|REVOKE", statements), "a replica would diverge"
         self._users += 1
         user = f"v-order-{self._users}"
         try:
             for statement in self.roles[name]["creation_statements"]:
-                self.mariadb.execute(statement.replace("{{name}}", user), order_of(name))
+                server.execute(statement.replace("{{name}}", user), order_of(name))
         except (Away, SqlError) as error:
             return 500, {"errors": [f"1 error occurred:\n\t* {error}\n\n"]}
         self.leases[user] = name
@@ -145,6 +158,9 @@ class _Recorded:
 
     async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
         """A refused operation still takes effect, as if its response were lost."""
+        if self.openbao.members_hang and "." in role["db_name"]:
+            await asyncio.sleep(seconds or 30)
+            raise OpenBaoError("OpenBao gave no answer")
         result = await self.session.run(name, role, seconds)
         if "KILL" in role["creation_statements"][0]:
             self.openbao.record("kill")

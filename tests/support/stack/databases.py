@@ -23,6 +23,7 @@ import pymysql
 
 from deploy.local import kube
 from deploy.local.parts import mariadb, openbao, planes
+from deploy.local.topology import Topology, service_port
 from deploy.openbao.bootstrap import Bootstrap
 from deploy.openbao.layout import Tenant
 from tests.support.audit import requests
@@ -50,10 +51,16 @@ class Estate:
     namespace: str
     bao: hvac.Client = field(repr=False)
     name: str = "cp"
+    topology: Topology | None = None
+
+    @property
+    def port(self) -> int:
+        """The port of the MariaDB's Service."""
+        return service_port(self.stage.stack, self.topology)
 
     @property
     def tenant(self) -> Tenant:
-        return Tenant(self.namespace, self.namespace, f"127.0.0.1:{self.stage.stack.ports['mariadb']}")
+        return Tenant(self.namespace, self.namespace, f"127.0.0.1:{self.port}")
 
     def database(self, name: str, **more: Any) -> Database:
         return Database(self, name, **more)
@@ -208,11 +215,11 @@ class Database(Placed):
 
     # -- MariaDB itself -------------------------------------------------------------------------------------------
 
-    async def sql(self, data: dict[str, str], *statements: str) -> list[Any]:
-        """Runs SQL as the delivered user. Uses the local address because the stack has no Services."""
+    async def sql(self, data: dict[str, str], *statements: str, server: str = "") -> list[Any]:
+        """Runs SQL as the delivered user, through the Service or on one server of several."""
 
         def work() -> list[Any]:
-            port = self.stage.stack.ports["mariadb"]
+            port = self.stage.stack.ports[server] if server else self.estate.port
             user, password = data["username"], data["password"]
             with (  # a TLS context would cost more than the login
                 pymysql.connect(
@@ -226,9 +233,9 @@ class Database(Placed):
 
         return await asyncio.to_thread(work)
 
-    async def logs_in(self, data: dict[str, str]) -> bool:
+    async def logs_in(self, data: dict[str, str], server: str = "") -> bool:
         try:
-            await self.sql(data, "SELECT 1")
+            await self.sql(data, "SELECT 1", server=server)
         except pymysql.err.OperationalError as error:
             if error.args[0] not in (1045, 4151):  # the user is unknown, or locked
                 raise
@@ -239,11 +246,11 @@ class Database(Placed):
         """The SQL users with privileges on the order's schema."""
         query = "SELECT User FROM mysql.db WHERE Db IN (%s, %s)"
         names = (self.effective, self.effective.replace("_", "\\_"))
-        rows = await asyncio.to_thread(mariadb.execute, self.stage.stack, (query, names))
+        rows = await asyncio.to_thread(mariadb.execute, self.stage.stack, (query, names), port=self.estate.port)
         return {row[0] for row in rows}
 
     async def has_schema(self) -> bool:
-        rows = await asyncio.to_thread(mariadb.execute, self.stage.stack, ("SHOW DATABASES", ()))
+        rows = await asyncio.to_thread(mariadb.execute, self.stage.stack, ("SHOW DATABASES", ()), port=self.estate.port)
         return self.effective in {row[0] for row in rows}
 
 
@@ -308,16 +315,19 @@ async def sealed(stage: Stage) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def estate(stage: Stage, *, tls: Object | None = None, keystone: Object | None = None) -> AsyncIterator[Estate]:
+async def estate(
+    stage: Stage, *, tls: Object | None = None, keystone: Object | None = None, topology: Topology | None = None
+) -> AsyncIterator[Estate]:
     """A temporary plane with its own namespace and connection.
 
     It assigns team-a and team-b on the management cluster, and team-a on the target cluster.
 
     keystone  the placement of its Keystone, if not beside the plane
+    topology  its replicated MariaDB, which has to run already
     """
-    made = Estate(stage, f"db-{secrets.token_hex(3)}", openbao.connection(stage.stack).client())
+    made = Estate(stage, f"db-{secrets.token_hex(3)}", openbao.connection(stage.stack).client(), topology=topology)
     here, where = stage.stack, {"namespace": made.namespace}
-    address = f"127.0.0.1:{here.ports['mariadb']}"
+    address = f"127.0.0.1:{made.port}"
     database: Object = {"clusterRef": {"name": "mariadb"}, "credentialsMode": "Dynamic"}
     plane = {
         "openStackRelease": "2026.2",
@@ -335,13 +345,7 @@ async def estate(stage: Stage, *, tls: Object | None = None, keystone: Object | 
     }
     objects: list[Object] = [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": made.namespace}},
-        planes.secret(made.namespace, "mariadb-root", password=mariadb.root_password(here)),
-        {
-            "apiVersion": "k8s.mariadb.com/v1alpha1",
-            "kind": "MariaDB",
-            "metadata": {**where, "name": "mariadb"},
-            "spec": {"rootPasswordSecretKeyRef": {"name": "mariadb-root", "key": "password"}},
-        },
+        *planes.mariadb_objects(here, made.namespace, topology),
         {
             "apiVersion": "c5c3.io/v1alpha1",
             "kind": "ControlPlane",

@@ -47,10 +47,11 @@ class Program:
         self.engines = []
         self.held = []
 
-    async def reads_secret(self):
+    async def reads_secret(self, server=""):
         """Makes a pool from the delivered URL. Only the address is replaced, because the stack has no Services."""
         url = sqlalchemy.make_url((await self.order.delivered())["url"])
-        url = url.set(host="127.0.0.1", port=self.order.stage.stack.ports["mariadb"])
+        port = self.order.stage.stack.ports[server] if server else self.order.estate.port
+        url = url.set(host="127.0.0.1", port=port)
         self.engines.append(sqlalchemy.create_engine(url, connect_args={"ssl_disabled": True, "read_timeout": 30}))
 
     async def runs(self, *statements):

@@ -1,0 +1,181 @@
+"""The end of a database's access on a MariaDB with several servers. Each runs in memory."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.support.stories.databases import SCHEMA, Databases
+from tests.support.stories.known import in_memory
+from tests.support.stories.story import ready
+from tests.unit.stories.test_database_access import ENDS, connected, delete, play, rotate_now
+from workflows.api.kinds import CONTROL_PLANE, LEASE, MARIADB
+from workflows.mariadbdatabase.servers import MAY_STAY_OPEN
+
+
+async def with_replica(story, servers=2):
+    """Gives the MariaDB further servers, and returns the last."""
+    await story.admin.patch(
+        MARIADB, story.plane, "mariadb", {"spec": {"galera": {"enabled": True}, "replicas": servers}}
+    )
+    story.engine.members = [story.mariadb, *(story.mariadb.replica() for _ in range(1, servers))]
+    return story.engine.members[-1]
+
+
+async def is_claimed(story):
+    holders = [lease.get("spec", {}).get("holderIdentity") for lease in await story.world.leases()]
+    return story.ref("one").workflow_id in holders
+
+
+@ENDS
+def test_connections_to_a_replica_are_closed_before_and_after_the_login_ends(end):
+    async def scenario(story):
+        replica = await with_replica(story)
+        user = await connected(story)
+        replica.connect(user, to_schema=False)
+        await story.is_refreshed("one")
+        await story.turns(4)
+        end_lease = story.engine.end_lease
+
+        def reconnecting(user):
+            replica.connect(user)
+            end_lease(user)
+
+        story.engine.end_lease = reconnecting
+        assert MAY_STAY_OPEN not in await end(story, "one")
+        assert (replica.connections, await is_claimed(story)) == ([], end is not delete)
+
+    play(scenario)
+
+
+@ENDS
+@pytest.mark.parametrize(
+    ("fault", "words"),
+    [
+        ("down", "got no answer"),
+        ("lagging", "until the replication has caught up"),
+        ("refusing", "may not close connections"),
+        ("added since the setup", "setup-database-tenant"),
+    ],
+)
+def test_server_that_does_not_confirm_is_named_and_keeps_the_name_claimed(end, fault, words, caplog):
+    async def scenario(story):
+        replica = await with_replica(story, 3)
+        user = await connected(story)
+        replica.connect(user)
+        replica.up = fault != "down"
+        replica.may_kill = fault != "refusing"
+        if fault == "lagging":
+            replica.users = dict(replica.users)
+        if fault == "added since the setup":
+            story.engine.members.pop()
+
+        printed = await end(story, "one")
+        for text in (caplog.text,) if end is delete else (caplog.text, printed):
+            assert f"{MAY_STAY_OPEN} on mariadb-2, " in text
+            assert words in text
+        assert user not in story.mariadb.users
+        assert (SCHEMA in story.mariadb.schemas, await is_claimed(story)) == (end is not delete, True)
+
+    play(scenario)
+
+
+@in_memory(Databases)
+async def test_replica_that_lags_for_a_moment_is_closed_after_it_has_caught_up(story):
+    replica = await with_replica(story)
+    user = await connected(story)
+    replica.users = dict(replica.users)
+    end_lease = story.engine.end_lease
+
+    def catch_up():
+        replica.connect(user)
+        replica.users = story.mariadb.users
+
+    def lagging(user):
+        end_lease(user)
+        asyncio.get_running_loop().call_later(0.5, catch_up)
+
+    story.engine.end_lease = lagging
+    assert MAY_STAY_OPEN not in await rotate_now(story, "one")
+    assert replica.connections == []
+
+
+@in_memory(Databases)
+async def test_nine_silent_servers_do_not_keep_a_rotation_from_ending(story):
+    await with_replica(story, 9)
+    await connected(story)
+    story.engine.members_hang = True
+    assert "mariadb-8" in await rotate_now(story, "one")
+
+
+@in_memory(Databases)
+async def test_same_order_closes_what_was_left_and_its_next_deletion_releases_the_name(story):
+    replica = await with_replica(story)
+    replica.connect(await connected(story))
+    replica.up = False
+    await delete(story, "one")
+    replica.up = True
+    await story.comes_and_goes("two")
+    await story.rests()
+    assert (story.mariadb.schemas, len(replica.connections)) == ({}, 1)
+
+    await connected(story)
+    assert (ready(await story.find("one")), replica.connections) == (True, [])
+    await delete(story, "one")
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@in_memory(Databases)
+async def test_name_is_released_if_the_server_returns_while_mariadb_operator_holds_the_deletion(story):
+    replica = await with_replica(story)
+    replica.connect(await connected(story))
+    replica.up = False
+    await story.replica_stops()
+    await story.delete("one")
+    await story.turns(4)
+    assert (story.mariadb.schemas, await is_claimed(story)) == ({}, True)
+    replica.up = True
+    await story.replica_is_back()
+    await story.rests()
+    assert (replica.connections, await story.world.leases()) == ([], [])
+
+
+@in_memory(Databases)
+async def test_schema_without_a_claim_is_claimed_before_mariadb_operator_drops_it(story):
+    replica = await with_replica(story)
+    await connected(story)
+    (claim,) = await story.world.leases()
+    await story.admin.delete(LEASE, story.plane, claim["metadata"]["name"], claim["metadata"]["uid"])
+    replica.up = story.ordering.operator.healthy = False
+    await story.delete("one")
+    await story.turns(2)
+    assert (SCHEMA in story.mariadb.schemas, await is_claimed(story)) == (True, True)
+    story.ordering.operator.healthy = True
+    await story.rests()
+    assert (await story.find("one"), story.mariadb.schemas, await is_claimed(story)) == (None, {}, True)
+
+
+@pytest.mark.parametrize("is_up", [True, False])
+def test_deletion_without_the_plane_asks_each_server_too(is_up):
+    async def scenario(story):
+        replica = await with_replica(story)
+        replica.connect(await connected(story))
+        replica.up = is_up
+        plane = await story.admin.get(CONTROL_PLANE, story.plane, "cp")
+        await story.admin.delete(CONTROL_PLANE, story.plane, "cp", plane["metadata"]["uid"])
+        await delete(story, "one")
+        assert (bool(replica.connections), await is_claimed(story)) == (not is_up, not is_up)
+
+    play(scenario)
+
+
+@in_memory(Databases)
+async def test_order_that_has_never_had_a_login_leaves_no_claim_on_a_foreign_schema(story):
+    replica = await with_replica(story)
+    replica.up = False
+    await story.somebody_creates()
+    await story.comes_and_goes("one")
+    await story.rests()
+    assert await story.world.leases() == []
