@@ -55,6 +55,7 @@ async def build_korc_login(ctx: StepContext, series: Series, password: str) -> K
         content=fingerprints(values),
         user_id=user_id,
         project_id=project_id,
+        grace_period=series.schedule.grace_period,
         grants=",".join(roles),
     )
     return KorcLogin(values, login)

@@ -13,7 +13,7 @@ A kind subclasses `Overlap` with the kind of its children, and overrides what th
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import cached_property
 from typing import ClassVar, Self
 
@@ -26,6 +26,9 @@ from workflows.reconcile.times import nearest
 
 CREDENTIAL = "credential-v"
 VALUE = "secret-v"
+
+RESTORED = "c5c3.io/restored"
+"""Annotation of a generation's child, which `after-restore` sets. A snapshot of etcd keeps the order's uid."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -249,7 +252,7 @@ class Overlap:
         if self.previous not in self.credentials:
             return self._superseding(0, self.seen.now)
         # A lowered grace period applies to the running one too, so that a leaked credential can be ended.
-        latest = self.seen.now + self._grace_of(self.previous)
+        latest = self._end_of_grace(self.previous, self.seen.now)
         return self._with(previous_delete_at=min(self.status.previous_delete_at or latest, latest))
 
     def _with_delivered_as_live(self) -> Self:
@@ -261,7 +264,9 @@ class Overlap:
         switched_at = self.seen.now
         if not self.live:  # the status has lost the time of the last rotation too
             switched_at = self.credentials[self.delivered].metadata.creation_timestamp or self.seen.now
-        return self._with(generation=max(older, default=0)).switched(self.delivered, switched_at)
+        former = max(older, default=0)
+        missed = self._with(generation=former, id=self.id_of(former) if former else None)
+        return missed.switched(self.delivered, switched_at)
 
     def switched(self, number: int, at: datetime) -> Self:
         """Returns a copy in which generation `number` is live since `at`. With 0, no generation is live."""
@@ -286,14 +291,18 @@ class Overlap:
         """Returns the status to write, with the time of the next scheduled rotation."""
         return self._with(next_rotation=self.replace_at if self.terms.schedule.interval else None).status
 
-    def _grace_of(self, number: int) -> timedelta:
-        return timedelta() if number <= self.revoked else self.terms.schedule.grace_period
+    def _end_of_grace(self, number: int, start: datetime) -> datetime:
+        """A grace period ends at the latest when its credential expires, because the next rotation waits for it."""
+        if number <= self.revoked:
+            return start
+        end = start + self.terms.schedule.grace_period
+        return min(end, self.expiry_of(number) or end)
 
     def _superseding(self, number: int, at: datetime) -> Self:
         """Returns a copy in which the grace period of generation `number` begins at `at`. With 0, none is running."""
         if not self.deserves_grace(number):
             return self._with(previous_generation=None, previous_id=None, previous_delete_at=None)
-        end = at + self._grace_of(number)
+        end = self._end_of_grace(number, at)
         return self._with(previous_generation=number, previous_id=self.id_of(number), previous_delete_at=end)
 
     def _with(self, **fields: object) -> Self:

@@ -26,9 +26,11 @@ from workflows.logins import condition, legacy, restricting
 from workflows.logins.condition import Reporting
 from workflows.logins.generations import Generations, Origin, Series, failed
 from workflows.logins.login import Login, decide_login, is_probed, withdraw
+from workflows.logins.refusal import forget_retries
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.ownership import describe_foreign_child
+from workflows.reconcile.times import nearest
 from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 
 CHILDREN = (CREDENTIALS, PROJECTS, USERS, SECRETS)
@@ -77,12 +79,16 @@ def decide_credentials(
             state = restricting.pass_trial(generations)
         elif state.ready:  # the successor works, so it becomes live, and the old one's grace period begins
             generations = generations.switched(wanted, seen.now)
+            state = replace(state, writes=(*state.writes, *forget_retries(seen.of(login.secret))))
 
     removing = _decide_removal(generations, wanted)
     if not removing.left:  # nothing is being revoked any more, so `rotate --now` may report its success
         generations = generations.with_revocation_confirmed()
 
     decision = _condition(generations, wanted, state, login_state, removing, reporting)
+    if refusal := login.refusal(seen):
+        until = nearest(seen.now, decision.verdict.until, refusal.next_try)
+        decision = replace(decision, verdict=decision.verdict.model_copy(update={"until": until}))
     # After Keystone has refused the login, K-ORC looks up whether user or project is disabled. That takes seconds, so
     # the step waits for the answer (`linger`) and can report the cause at once.
     awaits_cause = login_state.phase is Phase.FAILED and condition.korc_is_busy(seen)

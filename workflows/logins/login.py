@@ -4,9 +4,9 @@ Keystone may lock a user out after a few wrong passwords, and K-ORC repeats a re
 Secret has its `clouds.yaml` only while that is safe to use. The document is withdrawn while the password is being
 replaced, and once Keystone has refused it. K-ORC then fails without a request, and the plane's admin does the deleting.
 
-A refused login is recorded on the Secret, and is not tried again until the password or the user's roles have changed.
-Keystone refuses a disabled user or project in the same words. Two imports show that case, which ends once both are
-enabled.
+A refused login is recorded on the Secret, and is offered again once the password or the user's roles have changed, or
+when `refusal` has a try due. Keystone refuses a disabled user or project in the same words. Two imports show that case,
+which ends once both are enabled.
 """
 
 from __future__ import annotations
@@ -24,17 +24,14 @@ from workflows.keystone import korc, lookup
 from workflows.keystone.child import unlatch
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.logins.clouds import CACERT, DOCUMENT
+from workflows.logins.refusal import CAUSE, NO_REFUSAL, REFUSED, REFUSED_AT, Refusal
 from workflows.reconcile.decision import Act, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, mention
 from workflows.reconcile.ownership import describe_foreign_child, includes
-
-REFUSED = "c5c3.io/refused-login"
-"""Annotation of the Secret: the digest of the login that Keystone has refused."""
-
-CAUSE = "c5c3.io/refused-for"
-"""Annotation of the Secret: `user` or `project` if that was disabled, else `password`."""
+from workflows.reconcile.times import rfc3339
 
 _PASSWORD = "password"  # noqa: S105
+_DISABLED = ("user", "project")
 
 _PATIENCE = timedelta(minutes=1)
 """How long a new credential waits for a password rotation that is due but has not begun."""
@@ -52,14 +49,16 @@ class PasswordState(Enum):
 class Login:
     """The user's password login on a project, which K-ORC is to use.
 
-    content  the fingerprints of the values that the Secret is to have
-    grants   a text that changes whenever a role of the user is bound
+    content       the fingerprints of the values that the Secret is to have
+    grace_period  that of the order's credentials
+    grants        a text that changes whenever a role of the user is bound
     """
 
     children: Manifests
     content: Mapping[str, str]
     user_id: str
     project_id: str
+    grace_period: timedelta
     grants: str = ""
     password: PasswordState = PasswordState.CURRENT
 
@@ -73,6 +72,13 @@ class Login:
         A refused login is recorded under this hash, so it is tried again once the document or the user's roles change.
         """
         return fingerprint(f"{document}/{self.grants}".encode())[:16]
+
+    def refusal(self, seen: Seen) -> Refusal | None:
+        """Returns the refusal that the Secret records, unless its cause is a disabled user or project."""
+        secret = seen.of(self.secret)
+        if secret is None or not is_refused(secret) or secret.metadata.annotations.get(CAUSE) in _DISABLED:
+            return None
+        return Refusal(secret, self.grace_period, seen)
 
 
 def decide_login(
@@ -96,7 +102,7 @@ def decide_login(
 
     if offered and any(korc.login_refused(child) for child in senders):
         # The login is taken away at once, because K-ORC would repeat it until Keystone locks the user out.
-        return _refused(login, "", _record_refusal(login, offered))
+        return _refused(login, "", seen, _record_refusal(login, offered, seen.now))
     if live is not None and not offered and live.metadata.annotations.get(REFUSED) == login.digest(wanted):
         # Keystone has refused exactly this login before, so it is not offered again while the cause lasts.
         return _after_refusal(login, live, seen)
@@ -185,9 +191,9 @@ def _decide_content(login: Login, live: Child | None) -> ChildState:
     return ChildState(phase=Phase.WAITING, message=f"{mention(login.secret)} has yet to be written.", writes=(update,))
 
 
-def _record_refusal(login: Login, document: str) -> Write:
+def _record_refusal(login: Login, document: str, now: datetime) -> Write:
     """Removes the refused document from the Secret, and records it there, in one write."""
-    annotations = {REFUSED: login.digest(document), CAUSE: None}
+    annotations = {REFUSED: login.digest(document), CAUSE: None, REFUSED_AT: rfc3339(now)}
     change = {"data": {DOCUMENT: None}, "metadata": {"annotations": annotations}}
     return patch(login.secret, change, log="Keystone has refused the user's login")
 
@@ -199,26 +205,29 @@ def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
     again. Otherwise the password counts as the cause.
     """
     recorded_cause = live.metadata.annotations.get(CAUSE, "")
+    refusal = login.refusal(seen)
+    if refusal is not None and (retry := refusal.retry()):
+        return _refused(login, recorded_cause, seen, retry)
     if recorded_cause == _PASSWORD:
-        return _refused(login, recorded_cause)
+        return _refused(login, recorded_cause, seen)
     user = _imported(login, KORC_USER, login.user_id, seen)
     project = _imported(login, KORC_PROJECT, login.project_id, seen)
     if not (user.ready and project.ready):
-        return _refused(login, recorded_cause, *user.writes, *project.writes)
+        return _refused(login, recorded_cause, seen, *user.writes, *project.writes)
 
     if _is_disabled(user.child):
         cause = "user"
     elif _is_disabled(project.child):
         cause = "project"
     elif recorded_cause:  # one of them was disabled, and is enabled again
-        lift = patch(login.secret, {"metadata": {"annotations": {REFUSED: None, CAUSE: None}}})
-        return _refused(login, recorded_cause, lift)
+        lift = patch(login.secret, {"metadata": {"annotations": dict(NO_REFUSAL)}})
+        return _refused(login, recorded_cause, seen, lift)
     else:
         cause = _PASSWORD
 
     if cause == recorded_cause:
-        return _refused(login, cause)
-    return _refused(login, cause, annotate(login.secret, CAUSE, cause))
+        return _refused(login, cause, seen)
+    return _refused(login, cause, seen, annotate(login.secret, CAUSE, cause))
 
 
 def _imported(login: Login, kind: Kind, id_: str, seen: Seen) -> ChildState:
@@ -238,17 +247,15 @@ def _is_disabled(probe: Child | None) -> bool:
     return probe is not None and probe.status.resource.get("enabled") is not True
 
 
-def _refused(login: Login, cause: str, *writes: Write) -> ChildState:
+def _refused(login: Login, cause: str, seen: Seen, *writes: Write) -> ChildState:
     """Returns the failed state. `cause` is a value of the annotation `CAUSE`, or empty while that is unknown."""
     message = f"Keystone has refused the login of user {login.user_id} on project {login.project_id} with 401"
-    if cause in ("", _PASSWORD):
-        message += (
-            ". It is not tried again, because that could lock the user out. If the password was changed in Keystone,"
-            " run `c5c3-orders rotate` for the KeystoneUser or KeystoneService that has made the user. Otherwise check"
-            " that the user has a role on the project."
-        )
-    else:
+    if cause in _DISABLED:
         message += f", because the {cause} is disabled. The order goes on once Keystone's administrator has enabled it."
+    elif refusal := login.refusal(seen):
+        message += f". {refusal.message}"
+    else:
+        message += "."  # the refusal has yet to be recorded
     return ChildState(phase=Phase.FAILED, message=message, writes=writes)
 
 

@@ -33,8 +33,9 @@ from workflows.keystoneservice.accounts.account import admin_refusal, decide_acc
 from workflows.keystoneservice.delivering import delivery
 from workflows.logins.delivery import no_authority, not_published
 from workflows.logins.generations import Series
-from workflows.logins.login import CAUSE, is_refused
+from workflows.logins.login import is_refused
 from workflows.logins.passwords import GENERATION, any_of_another_order, generation_of
+from workflows.logins.refusal import CAUSE
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Body, Key, Seen, child_of
 from workflows.reconcile.verdict import not_ready

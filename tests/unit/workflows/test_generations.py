@@ -36,7 +36,13 @@ class Story:
         self.series = replace(
             decide.series(inputs(CREDENTIAL), children(CREDENTIAL), membership(), ()), creation_blocker=None
         )
-        self.login = Login(children=self.series.children, content=LOGIN, user_id="user", project_id="project")
+        self.login = Login(
+            children=self.series.children,
+            content=LOGIN,
+            user_id="user",
+            project_id="project",
+            grace_period=self.series.schedule.grace_period,
+        )
         self.live, self.status, self.now, self._ids = Live(), CredentialStatus(), NOW, count()
         self.blocked = self.failing = False
         self.delivered = ""
@@ -163,7 +169,7 @@ class Story:
     [
         pytest.param((10, 2), 9, [1], 10, 12, 10, id="not due"),
         pytest.param((10, 2), 10, [1, 2], 20, 22, 12, id="due"),
-        pytest.param((10, 2), 50, [1, 2], 60, 62, 52, id="expired"),
+        pytest.param((10, 2), 50, [2], 60, 62, 60, id="expired, so it gets no grace period"),
         pytest.param((10, 0), 10, [2], 20, 20, 20, id="no grace"),
         pytest.param((5, 2), 1, [1], 5, 12, 5, id="a shorter interval"),
         pytest.param((100, 2), 9, [1], 10, 12, 10, id="a longer interval"),

@@ -14,6 +14,7 @@ from worker.cli.orders import Order
 from worker.cli.reach import Reach, cause
 from worker.cli.reads import in_batches
 from workflows.keystone.findings import has_finding
+from workflows.logins import refusal
 
 
 def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collection[str]) -> list[Order]:
@@ -21,7 +22,8 @@ def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collecti
 
     Those are the orders with a finding that they can detect themselves, and those that still report an earlier one.
 
-    A plane is never among them, because its resync would retry a refused login.
+    A plane is never among them, because its resync would retry a refused login. Neither is an order whose user's
+    login was refused, because an hourly audit could then keep that user locked out.
 
     planes  NAMESPACE/NAME of the planes whose Keystone was read without an error
     """
@@ -33,6 +35,8 @@ def due(inventory: Inventory, findings: Iterable[AuditFinding], planes: Collecti
             continue
         if order.deleting or inventory.lockout_of(order):
             continue  # it would not ask Keystone
+        if refusal.is_reported(order.status):
+            continue
         if order.ref.workflow_id in with_finding or has_finding(order.status):
             orders.append(order)
     return orders
