@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError, NotServed, error_context
 from activities.clients.kube.cluster import Object
 from activities.step.context import StepContext
 from workflows.api.kinds import Kind
+from workflows.api.meta import Meta
 from workflows.declaration.kind import Registry
 from workflows.declaration.references import Reference, name_at
+from workflows.reconcile import gates
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
@@ -35,27 +38,64 @@ async def holds(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
     for reference in registry.references:
         if not reference.hold or reference.target != ctx.kind.resource or reference.source not in kinds_on_cluster:
             continue
-        if names := await _holders(ctx, reference):
-            message = (
-                f"Deletion waits: {reference.source.kind}s in namespace {ref.namespace} name this order as their"
-                f" {reference.noun}: {', '.join(map(repr, names))}. Delete them first. {reference.why}"
-            )
-            return (not_ready(ctx.kind.condition_types[0], reference.hold, message.strip(), FROZEN_SECONDS),)
+        if verdict := await _hold(ctx, registry, reference):
+            return (verdict,)
     return ()
 
 
-async def _holders(ctx: StepContext, reference: Reference) -> list[str]:
-    """Returns the sorted names of the orders that hold this order's deletion through this reference."""
+async def _hold(ctx: StepContext, registry: Registry, reference: Reference) -> Verdict | None:
+    """Returns the False verdict if orders hold this order's deletion through this reference."""
     name = ctx.inputs.ref.name
     order = ctx.inputs.order
     key = dict(zip(reference.fields, reference.target_key(name, order.spec), strict=True))
-    sources = await referring(ctx, reference.source, key)
-    names = sorted(source["metadata"]["name"] for source in sources if source["metadata"]["uid"] != order.uid)
-    if not names or reference.only is None:
-        return names
-    # Another target with the same values may serve the sources as well.
-    is_needed = reference.only(name, await referring(ctx, reference.target, key))
-    return names if is_needed else []
+    holders = []
+    for source in await referring(ctx, reference.source, key):
+        meta = Meta.model_validate(source["metadata"])
+        if meta.uid != order.uid and not await _waits_for_next_target(ctx, registry, reference, meta):
+            holders.append(meta)
+    if not holders:
+        return None
+    if reference.only is None or reference.only(name, await referring(ctx, reference.target, key)):
+        return _held_by(ctx, reference, holders)
+
+    # Another target with the same values serves the sources, so only those count that have just been deleted.
+    now = datetime.now(UTC)
+    ends = {meta.uid: meta.deletion_timestamp + reference.stay for meta in holders if meta.deletion_timestamp}
+    leaving = [meta for meta in holders if ends.get(meta.uid, now) > now]
+    if not leaving:
+        return None
+    return _held_by(ctx, reference, leaving).model_copy(update={"until": max(ends.values())})
+
+
+async def _waits_for_next_target(ctx: StepContext, registry: Registry, reference: Reference, source: Meta) -> bool:
+    """True if the source was created during this order's deletion, as by a GitOps tool, and has made nothing."""
+    order = ctx.inputs.order
+    if order.deleted is None or source.creation_timestamp is None or source.creation_timestamp < order.deleted:
+        return False
+    if reference.child is None:
+        return True
+    # The status would not show a child that K-ORC is still at work on, or that an earlier order of the name has left.
+    ref = ctx.inputs.ref.model_copy(update={"kind": reference.source.kind, "name": source.name})
+    if gates.cluster_name(ref) or gates.order_name(ref):
+        return True  # a name that is too long for a label has never had children
+    labels = registry[ref.kind].marks(ref, source.uid).labels
+    with suppress(NotServed):
+        return not (await ctx.management.list(reference.child, order.plane_namespace, labels=labels))["items"]
+    return True
+
+
+def _held_by(ctx: StepContext, reference: Reference, holders: Sequence[Meta]) -> Verdict:
+    live = sorted(meta.name for meta in holders if not meta.deletion_timestamp)
+    names = live or sorted(meta.name for meta in holders)
+    if live:
+        advice = f"Delete them first. {reference.why}"
+    else:
+        advice = "They are being deleted already, and this order follows them."
+    message = (
+        f"Deletion waits: {reference.source.kind}s in namespace {ctx.inputs.ref.namespace} name this order as their"
+        f" {reference.noun}: {', '.join(map(repr, names))}. {advice}"
+    )
+    return not_ready(ctx.kind.condition_types[0], reference.hold, message.strip(), FROZEN_SECONDS)
 
 
 async def referring(ctx: StepContext, kind: Kind, names: Mapping[str, str]) -> list[Object]:

@@ -49,11 +49,13 @@ class _State(NamedTuple):
 
     in_progress  the order is served, and has no status for its generation yet
     held_by      for a deleted order, the references by which a source would hold it if it were the only target
+    since        the time of its deletion, or else of its creation. These texts are in UTC, and sort by time
     """
 
     phase: _Phase
     in_progress: bool
     held_by: tuple[Reference, ...]
+    since: str
 
 
 class _End(NamedTuple):
@@ -154,13 +156,20 @@ class References:
                 yield self._orders.get(end.opposite, set())
 
     def _holders(self, ref: OrderRef) -> Iterator[OrderRef]:
-        """Yields the sources that are sure to hold the order's deletion."""
+        """Yields the sources that hold the order's deletion, or will if they are deleted with it."""
+        state = self._states[ref]
         for end, _ in self._ends[ref]:
-            if not end.is_target or end.reference not in self._states[ref].held_by:
+            if not end.is_target or end.reference not in state.held_by:
                 continue
-            # With `only`, another target may serve the sources instead.
-            if end.reference.only is None or len(self._orders[end]) == 1:
-                yield from self._orders.get(end.opposite, ())
+            # With `only`, another target may serve the sources instead. If the order's user or project is deleted too,
+            # the sources probably follow in a moment, and then hold it all the same.
+            is_deleted_alone = not any(self._is_deleted(other) for others in self._targets(ref) for other in others)
+            if end.reference.only is not None and len(self._orders[end]) > 1 and is_deleted_alone:
+                continue
+            for source in self._orders.get(end.opposite, ()):
+                waits_for_next_target = not self._is_deleted(source) and self._states[source].since >= state.since
+                if not waits_for_next_target:
+                    yield source
 
     def _is_deleted(self, ref: OrderRef) -> bool:
         return self._states[ref].phase is _Phase.DELETING
@@ -170,15 +179,17 @@ class References:
         return self._is_deleted(ref) and self._states[ref].in_progress
 
     def _state_of(self, ref: OrderRef, body: Object) -> _State:
+        meta = body.get("metadata") or {}
+        since = str(meta.get("deletionTimestamp") or meta.get("creationTimestamp") or "")
         if changes.not_deleted(body):
-            return _State(_phase_of_live(body), changes.unreported(body), ())
+            return _State(_phase_of_live(body), changes.unreported(body), (), since)
         held_by = []
         for reference in self._references:
             can_hold = reference.hold and reference.target.kind == ref.kind
             if can_hold and (reference.only is None or reference.only(ref.name, [body])):
                 held_by.append(reference)
         has_finalizer, _ = changes.our_marks(body)  # without it, there is no teardown
-        return _State(_Phase.DELETING, has_finalizer and changes.unreported(body), tuple(held_by))
+        return _State(_Phase.DELETING, has_finalizer and changes.unreported(body), tuple(held_by), since)
 
     def digest(self, ref: OrderRef) -> int:
         """Returns a number that changes when an order linked to this one appears or goes, or when a target changes."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import Any
 
 from workflows.api.kinds import Kind
@@ -26,6 +27,9 @@ class Reference:
     why     a further sentence for that message
     only    limits which deletions wait. It receives the deleted target's name and all targets with the same values,
             and returns True if that target has to wait. Without it, every target waits
+    stay    with `only`, how long every target still waits after a source's own deletion
+    child   the kind of the source's children that use the target. A source that was created during the target's
+            deletion holds it only with such a child
     """
 
     source: Kind
@@ -36,6 +40,8 @@ class Reference:
     why: str = ""
     only: Callable[[str, Sequence[Body]], bool] | None = None
     shared: tuple[str, ...] = ()
+    stay: timedelta = timedelta()
+    child: Kind | None = None
 
     @property
     def target_fields(self) -> tuple[str, ...]:

@@ -28,7 +28,7 @@ from workflows.keystone.declared import FOR_LOGINS, PROOFS, SERVICES
 from workflows.keystone.membership import REFERENCED_BY_CREDENTIALS as HOLD
 from workflows.keystone.membership import is_last_role
 from workflows.keystone.resync.declared import in_keystone
-from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS
+from workflows.keystone.teardown.consumers import AWAIT_CONSUMERS, PATIENCE
 from workflows.keystoneapplicationcredential import decide, reasons
 from workflows.lockout.cutoffs import REVOKE_CREDENTIALS
 from workflows.logins import credentials
@@ -58,7 +58,13 @@ KIND = OrderKind(
     plane=replace(FOR_LOGINS, reads_roles=True),
     references=(
         Reference(
-            _RESOURCE, ("userRef",), kinds.KEYSTONE_USER, HOLD, "user", "Keystone removes a deleted user's credentials."
+            _RESOURCE,
+            ("userRef",),
+            kinds.KEYSTONE_USER,
+            HOLD,
+            "user",
+            "Keystone removes a deleted user's credentials.",
+            child=kinds.KORC_APPLICATION_CREDENTIAL,
         ),
         Reference(
             _RESOURCE,
@@ -67,6 +73,7 @@ KIND = OrderKind(
             HOLD,
             "project",
             "The credentials are scoped to the project.",
+            child=kinds.KORC_APPLICATION_CREDENTIAL,
         ),
         Reference(
             _RESOURCE,
@@ -76,6 +83,8 @@ KIND = OrderKind(
             "role",
             "Or order another role: credentials do not work without the user's last role on the project.",
             only=is_last_role,
+            stay=PATIENCE,  # the consumers of the credential need all of its roles
+            child=kinds.KORC_APPLICATION_CREDENTIAL,
         ),
     ),
     steps=(PROVISION, DELIVER),

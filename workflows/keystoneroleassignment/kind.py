@@ -14,6 +14,7 @@ from workflows.keystone.resync.declared import in_keystone
 from workflows.keystoneroleassignment import decide, manifests, reasons
 
 _RESOURCE = kinds.KEYSTONE_ROLE_ASSIGNMENT
+_GRANT = kinds.KORC_ROLE_ASSIGNMENT
 _READY = ConditionType(reasons.ASSIGNMENT_READY, metric="KeystoneRoleAssignmentProvision", error=reasons.ERROR)
 ASSIGN = Step("assign_role", "assign the role of {order}", _READY)
 SETTLE_CLAIM = Stage("claim the grant, or detach the assignment if the grant is another order's")
@@ -27,9 +28,15 @@ KIND = OrderKind(
     plane=replace(FOR_RESOURCES, reads_roles=True, awaits={Awaited.GRANT: (reasons.DUPLICATE,)}),
     references=(
         Reference(
-            _RESOURCE, ("userRef",), kinds.KEYSTONE_USER, HOLD, "user", "Keystone removes a deleted user's roles."
+            _RESOURCE,
+            ("userRef",),
+            kinds.KEYSTONE_USER,
+            HOLD,
+            "user",
+            "Keystone removes a deleted user's roles.",
+            child=_GRANT,
         ),
-        Reference(_RESOURCE, ("projectRef",), kinds.KEYSTONE_PROJECT, HOLD, "project"),
+        Reference(_RESOURCE, ("projectRef",), kinds.KEYSTONE_PROJECT, HOLD, "project", child=_GRANT),
         # The orders for groups have no user, so those of one project are all siblings.
         Reference(_RESOURCE, ("userRef", "projectRef"), _RESOURCE, "", "siblings"),
     ),

@@ -204,6 +204,22 @@ async def test_role_is_removed_at_once_unless_it_is_sure_to_be_held(team):
 
 
 @clock.virtual
+async def test_roles_of_a_deleted_team_wait_for_the_deletion_of_its_credential(team):
+    await team.serve(*TEAM, "other-role")
+    team.delete("project", "user", "role", "other-role")
+    assert await team.at_once() == set()
+
+
+@clock.virtual
+async def test_deleted_order_does_not_wait_for_an_order_that_was_applied_after_it(team):
+    await team.serve("project", "user", "role")
+    team.delete("project", "user", "role")
+    team.create("credential")
+    team.edit("credential", creationTimestamp=DELETING)
+    assert "role" in await team.at_once()
+
+
+@clock.virtual
 async def test_held_role_is_signalled_when_another_role_may_replace_it(team):
     await team.serve(*TEAM)
     team.delete("role")
