@@ -137,7 +137,7 @@ spec:
                                   url has a percent sign or a placeholder that Keystone cannot expand; remove escapes such as %20, and use only
                                   $(project_id)s, $(tenant_id)s, $(user_id)s or $(public_endpoint)s
                     registeredLimits:
-                      description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
+                      description: Not served. CatalogReady is False while it is set, unless CobaltCore has given this order a system role.
                       type: array
                       items:
                         description: One limit, with resourceName and defaultLimit. It is stored as it is written.

@@ -16,6 +16,7 @@ CATALOG_NOT_DECLARED = "CatalogNotDeclared"
 CATALOG_REGISTERED = "CatalogRegistered"
 SERVICE_COLLISION = "ServiceCollision"
 WAITING_FOR_CATALOG = "WaitingForCatalog"
+LIMITS_NOT_SERVED = "RegisteredLimitsNotServed"
 CATALOG_FAILED = "CatalogFailed"
 CATALOG_ERROR = "CatalogError"
 

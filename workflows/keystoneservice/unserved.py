@@ -6,17 +6,21 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.delivery.overlap import CREDENTIAL, VALUE
+from workflows.keystone import korc
 from workflows.keystone.lookup import PROBE
 from workflows.keystone.teardown.users_login import LOGIN
+from workflows.keystoneservice import reasons
 from workflows.logins.passwords import STEM
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.unknown import unknown_children
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 _SUFFIXES = {
     kinds.KORC_SERVICE: "service",
@@ -56,6 +60,23 @@ def could_make(child: Child, prefix: str) -> bool:
     if child.kind in (kinds.KORC_ROLE, kinds.KORC_DOMAIN, kinds.KORC_REGION):
         return "import" in child.spec  # deleting a managed one would delete the resource in Keystone
     return True
+
+
+def check_limits(assignments: Sequence[Child]) -> Verdict | None:
+    """Refuses an order with `registeredLimits`, because CobaltCore has its service enforce them once it is Ready.
+
+    assignments  the order's RoleAssignments. Only CobaltCore makes one without a project, for a system role. It has
+                 then served this order before, and has registered the limits
+    """
+    declared = map(korc.declared_resource, assignments)
+    if any(resource and "projectRef" not in resource for resource in declared):
+        return None
+    message = (
+        "spec.catalog.registeredLimits is not served, and a service that enforces a missing limit refuses every"
+        " request. Remove the field, and register the limits with `openstack registered limit create`. The service"
+        " and its endpoints are in the catalog."
+    )
+    return not_ready(reasons.CATALOG_READY, reasons.LIMITS_NOT_SERVED, message, REFRESH_SECONDS)
 
 
 def describe_limits(catalog: Catalog | None) -> str:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from os_service_types import ServiceTypes
 
+from activities.clients.errors import NotServed
 from activities.kinds.keystoneservice.context import CATALOG, ServiceContext
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_SERVICE
+from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, KORC_SERVICE
 from workflows.api.orders.keystoneservice import Catalog
 from workflows.keystone.services import same_type
 from workflows.keystone.services.catalog import describe_plain
@@ -47,8 +50,19 @@ async def provision_catalog(shared: StepContext) -> Decision:
     if catalog is not None and decision.verdict.status:
         on_regions = describe_plain(manifests.entry(order, catalog), projection.seen)
         decision = name_other_services(decision, await _other_services(ctx, catalog, projection.seen))
+        # This comes last, so that the catalog is still served, and former claims are still released.
+        if catalog.registered_limits and (refusal := unserved.check_limits(await _assignments(ctx))):
+            return replace(decision, verdict=refusal)
     on_unknown_children = unknown.describe(unknown.mentions(unserved.children(ctx.marks, projection.seen)))
     return unknown.with_remarks(decision, unserved.describe_limits(catalog), on_unknown_children, on_regions)
+
+
+async def _assignments(ctx: ServiceContext) -> list[Child]:
+    try:
+        listed = await ctx.management.list(KORC_ROLE_ASSIGNMENT, ctx.plane.namespace, labels=ctx.marks.labels)
+    except NotServed:
+        return []
+    return [child_of(KORC_ROLE_ASSIGNMENT, raw) for raw in listed["items"]]
 
 
 async def _other_services(ctx: ServiceContext, catalog: Catalog, seen: Seen) -> list[Child]:

@@ -317,3 +317,14 @@ async def _never_ready_with_an_old_password(service: Service, generation: int) -
             assert (await service.credentials())["password"] == wanted, "a rotated-away password reads ready"
             return
         await asyncio.sleep(0.05)
+
+
+async def test_service_with_registered_limits_is_delivered_and_is_ready_once_the_field_is_removed(register):
+    limits = [{"resourceName": "image_count_total", "defaultLimit": 10}]
+    declared = catalog("public", registeredLimits=limits)
+    service = await register(catalog=declared, account=lambda name: account(name, "member")).place()
+    await service.reads("account", "AccountProvisioned")
+    await service.reads("catalog", "RegisteredLimitsNotServed", seconds=20)
+    assert (len(await service.service_rows()), bool(await service.logs_in())) == (1, True)
+    await service.edit(catalog={"registeredLimits": None})
+    await service.is_ready()

@@ -108,8 +108,10 @@ async def test_removing_the_account_deletes_only_unknown_children_that_refer_to_
 
 
 @story_test
-async def test_unsupported_spec_fields_are_named_in_the_conditions_and_change_no_child(story):
+async def test_fields_that_cobaltcore_has_served_are_named_in_the_conditions_and_change_no_child(story):
     limits = [{"resourceName": "image_count_total", "defaultLimit": 10}]
+    await story.add(KORC_ROLE_ASSIGNMENT, "system", roleRef=f"+{READER}", userRef="+user", system="all")
+    await story.turns(2)
     before = await story.registered.versions()
     await story.registered.edit(story.service, catalog={"registeredLimits": limits}, account={"systemRoles": ["a"]})
     await story.turns(2)
@@ -117,6 +119,21 @@ async def test_unsupported_spec_fields_are_named_in_the_conditions_and_change_no
     assert await story.registered.versions() == before
     assert "spec.catalog.registeredLimits is not served" in await story.message("CatalogReady")
     assert "spec.account.systemRoles is not served" in await story.message("AccountReady")
+
+
+@in_memory(Tenants)
+async def test_service_with_limits_that_nobody_has_registered_is_delivered_but_not_ready(story):
+    await story.registered.order("billing")
+    await story.registered.edit(story.service, catalog={"registeredLimits": [{"resourceName": "image_count_total"}]})
+    await story.turns(16, 1)
+    conditions = await story.world.conditions(story.service)
+    assert conditions["CatalogReady"]["reason"] == "RegisteredLimitsNotServed"
+    assert [conditions[type_]["status"] for type_ in ("AccountReady", "Ready")] == ["True", "False"]
+    assert story._token(await story.auth(story.service))
+    assert (await story.world.live(story.service))["status"]["catalog"]["serviceID"] in story.keystone.rows
+    await story.registered.edit(story.service, catalog={"registeredLimits": None})
+    await story.turns(2)
+    assert ready(await story.world.live(story.service))
 
 
 class Tenant(Migrated):

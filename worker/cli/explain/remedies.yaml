@@ -345,10 +345,10 @@
             2.6.0. If the message objects to a name, the tenant orders under another.
         ReferencedByApplicationCredentials:
           meaning: >-
-            The deletion waits, because this is the user's last role on the project, and KeystoneApplicationCredentials
-            need it.
+            The deletion waits, because KeystoneApplicationCredentials need this role. It is the user's last role on the
+            project, or they were deleted less than ten minutes ago.
           who: tenant
-          help: Delete the listed orders, or order another role for the same user and project.
+          help: Unless the listed orders are being deleted, delete them, or order another role for the user and project.
 
 - kinds: [KeystoneApplicationCredential]
   tables:
@@ -501,6 +501,13 @@
           help: >-
             This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
             each child. If K-ORC has reported nothing, check that its Deployment runs.
+        RegisteredLimitsNotServed:
+          meaning: The order has `spec.catalog.registeredLimits`, and c5c3-orders registers no limits.
+          who: tenant
+          help: >-
+            Remove the field. If your service enforces limits, have Keystone's administrator register them with
+            `openstack registered limit create`.
+          in_message: true
         CatalogFailed: &catalog-failed
           meaning: >-
             K-ORC has given up, or the service or an endpoint was deleted, disabled or moved to another region in
