@@ -21,6 +21,7 @@ from workflows.children.state import decide_declared
 from workflows.controlplane import logins, manifests, probe, reasons
 from workflows.controlplane.probing import PATIENCE, Probing, while_probing, working
 from workflows.keystone import korc
+from workflows.keystone.child import retry_latched
 from workflows.keystone.resync.probes import discard
 from workflows.logins.clouds import CACERT
 from workflows.reconcile.decision import Act, Decision, Write, write
@@ -180,6 +181,9 @@ def _decide_domain(probing: Probing, seen: Seen) -> Decision:
     if korc.pending_external(domain):
         message = f"Keystone has no domain {probing.plane.admin_domain!r}; see spec.korc.adminCredential.domainName."
         return _waiting(message, linger=False)
+    if korc.vanished(domain) and children.marks.own(domain.metadata):  # a gateway may have sent the 404
+        retry = retry_latched(domain, seen)
+        return _waiting(retry.message, *retry.writes)
     if not korc.up_to_date(domain):
         return _waiting(f"{mention(body)} is not Available yet: {korc.latest_message(domain)}")
     return Decision(verdict=working(probing, seen, until=seen.now + INTERVAL))

@@ -68,6 +68,14 @@ def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Bod
     return _recreate_if_outlived(child, marks, seen, joins) or reported
 
 
+def decide_import(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
+    """Returns the state of an import that keeps its id. It is read again after a 404, which a gateway may have sent."""
+    state = decide_child(wanted, marks, seen)
+    if state.phase is Phase.FAILED and state.child is not None and korc.vanished(state.child):
+        return retry_latched(state.child, seen)
+    return state
+
+
 def decide_spec(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     """Checks that the child exists as declared. Its status is ignored."""
     child = seen.of(wanted)

@@ -97,7 +97,9 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
     generation, is_due = order.wanted(seen)
     delay = None
     if live is not None and is_due:
-        delay = find_delay(live, seen)
+        # An expired password does not wait: nothing can use it, and its delivery is no longer repaired.
+        if not passwords.has_expired(live, seen.now):
+            delay = find_delay(live, seen)
         if delay is None:
             generation += 1
 

@@ -8,9 +8,11 @@ import re
 
 import pytest
 
+from deploy.local import kube
 from tests.support.stack.gateway import NO_RESPONSE, gateway_before_keystone
+from tests.support.stack.services import account
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import until
+from tests.support.stack.stage import CHILDREN, until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -82,3 +84,14 @@ async def test_revoke_finishes_after_an_outage_has_interrupted_creations(real_st
             await shell.run(f"{revoke} --undo")
         await asyncio.gather(entry.is_ready(), project.is_ready())
         assert await enabled() == [True, True]
+
+
+async def test_import_that_korc_has_read_during_a_404_recovers_by_itself(real_stack, register):
+    service = register(account=lambda _: account("admin", create=False))
+    async with gateway_before_keystone(real_stack) as gateway:
+        await (await service.place()).is_ready()
+        with gateway.answering(404):
+            place = ("management", CHILDREN, service.plane.namespace, f"{service.prefix}project")
+            await kube.patch(real_stack.stack, *place, {"status": {"conditions": None}}, "status")  # wakes K-ORC
+            await service.reads("account", "ServiceAccountsFailed")
+        await service.is_ready(60)

@@ -50,7 +50,7 @@ async def test_password_and_credential_rotate_together_without_a_wrong_password(
 
 
 @pytest.mark.parametrize("restart", [False, True], ids=["cached token", "first login"])
-async def test_refused_password_is_not_retried_and_rotating_the_user_fixes_it(real_stack, tenants, restart):
+async def test_refused_password_is_withdrawn_and_rotating_the_user_fixes_it(real_stack, tenants, restart):
     tenant = tenants()
     await tenant.ready()
     if restart:
@@ -60,7 +60,7 @@ async def test_refused_password_is_not_retried_and_rotating_the_user_fixes_it(re
     await real_stack.keystone.request("PATCH", f"/users/{user}", {"user": {"password": "set by an administrator"}})
     await tenant.credential.edit(credentialGeneration=2)
     await tenant.credential.says("CredentialReady", "could lock the user out")
-    await tenant.credential.resync()
+    await tenant.credential.quiet()
     assert "clouds.yaml" not in (await tenant.credential.child("Secret", "mint-cloud")).get("data", {})
     assert 0 < await failures(tenant) < LOCKOUT
     assert await tenant.credential.logs_in()
@@ -113,3 +113,15 @@ async def test_rotation_blocked_by_keystones_credential_limit_is_reported_after_
     assert await tenant.credential.logs_in()
     await other.delete()
     await tenant.credential.ready_with(200, credentialGeneration=2)
+
+
+async def test_expired_password_is_replaced_although_its_secret_is_not_delivered(real_stack, tenants):
+    tenant = tenants()
+    await tenant.ready(tenant.user)
+    async with real_stack.without("worker"):  # as if it were stopped for five days
+        expired = {"status": {"resource": {"passwordExpiresAt": "2020-01-06T00:00:00Z"}}}
+        await tenant.user.patch_child("User", "user", expired, "status")
+        await tenant.user.backdate("lastPasswordRotation")
+        await real_stack.delete(tenant.cluster, "secrets", tenant.namespace, f"{tenant.name}-credentials")
+    await tenant.user.ready_with(30, passwordGeneration=2)
+    assert await tenant.user.logs_in()

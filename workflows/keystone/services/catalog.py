@@ -25,7 +25,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, blocking, writes_of
 from workflows.keystone import korc, lookup
-from workflows.keystone.child import blocked, decide_child, detach_without_login
+from workflows.keystone.child import blocked, decide_child, decide_import, detach_without_login
 from workflows.keystone.manifests import imported, managed
 from workflows.keystone.provision import adoption
 from workflows.keystone.provision.probing import Probed, Wording
@@ -244,7 +244,7 @@ def _region_states(entry: Entry, seen: Seen) -> list[ChildState]:
     is_needed = any(_is_new(entry, declared, seen) for declared in entry.endpoints)
     if live is not None and live.deleting and not is_needed:
         return []  # K-ORC holds the import as long as its endpoints exist, and these work without it
-    return [decide_child(entry.region, entry.children.marks, seen)]
+    return [decide_import(entry.region, entry.children.marks, seen)]
 
 
 def _current_state(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState:

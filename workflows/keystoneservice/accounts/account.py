@@ -16,7 +16,7 @@ from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
 from workflows.keystone import korc
-from workflows.keystone.child import blocked, decide_child, reasons_by_phase
+from workflows.keystone.child import blocked, decide_import, reasons_by_phase
 from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import identity, manifests, reasons, unserved
@@ -194,12 +194,12 @@ def _created_after(dependency: ChildState, state: ChildState, manifest: Body, se
 
 def _decide_domain(order: ServiceOrder, account: Account, seen: Seen) -> ChildState:
     own_import = manifests.domain(order, account)
-    return decide_child(own_import, order.marks, seen) if own_import else _READY
+    return decide_import(own_import, order.marks, seen) if own_import else _READY
 
 
 def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen: Seen) -> ChildState:
     if not account.project.create:
-        return decide_child(manifest, order.marks, seen)
+        return decide_import(manifest, order.marks, seen)
     probed = probing.Probed(
         child=manifest,
         probe=manifests.project_probe(order, account),
