@@ -21,10 +21,10 @@ from activities.clients.kube.cluster import Cluster
 from watcher.index.orders import Index
 from watcher.queue.workqueue import WorkQueue
 from workflows.api.kinds import LEASE
-from workflows.reconcile.naming import WATCHER_LEASE
+from workflows.reconcile.naming import CHECKPOINT_LEASE
 from workflows.reconcile.order import OrderRef
 
-NAME = f"{WATCHER_LEASE}-checkpoint"
+NAME = CHECKPOINT_LEASE
 FINGERPRINTS = "c5c3.io/fingerprints"
 RELEASE = "c5c3.io/release"
 SAVE_SECONDS = 60.0

@@ -223,7 +223,7 @@ _FOR_PLATFORM_TEAMS = (
     Verb(
         "after-restore",
         "Prepare a restored cluster, so that K-ORC undoes no change in Keystone.\n\nRun it while K-ORC and c5c3-orders"
-        " are stopped. Every ordered user then gets a new password. The exit code is 1 if an object is not prepared.",
+        " are stopped. The orders then replace their credentials. The exit code is 1 if an object is not prepared.",
         [
             Option(["--dry-run"], is_flag=True, help="Show the result, and write nothing."),
             Option(["--keep-passwords"], is_flag=True, help="Keep the restored passwords, which may be outdated."),

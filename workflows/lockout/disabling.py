@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import StrEnum
+from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT
@@ -110,6 +111,13 @@ def recorded(child: Child) -> Before | None:
     return Before(value)
 
 
+def forgetting_read(child: Child) -> dict[str, Any] | None:
+    """Returns the patch after which the lockout reads a restored child's resource again. None if it will anyway."""
+    if _READ_FOR not in child.metadata.annotations:
+        return None
+    return {"metadata": {"annotations": {_READ_FOR: None}}}
+
+
 def is_in_doubt(child: Child) -> bool:
     """True if K-ORC has stopped on the child after a 404, and the lockout has not proved that the resource is gone.
 
@@ -155,11 +163,19 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     probe = _read(what, child, children, seen)
     if isinstance(probe, Progress):
         return probe
+    if _state_in(probe) is _state_in(child) is Before.DISABLED and _is_latched_as_disabled(child):
+        # As after a restore. A write of the spec would wake K-ORC, which undoes an administrator's rename.
+        was_read = annotate(reference_to(child), _READ_FOR, request)
+        return pending(what, "It is still disabled.", [was_read, write(Act.DELETE, reference_to(probe))])
     is_enabled_by_hand = _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child)
     if is_enabled_by_hand and not adoption.changed_by_hand(child, probe):
         return _wake_to_disable(what, child, probe, children, seen)
     disabling = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
     return pending(what, "It is about to be disabled.", [disabling, write(Act.DELETE, reference_to(probe))])
+
+
+def _is_latched_as_disabled(child: Child) -> bool:
+    return korc.transport_latched(child) and adoption.declares_disabled(child) and recorded(child) is not None
 
 
 def _enable(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:

@@ -19,9 +19,9 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
-from workflows.api.rotation import CredentialStatus, whole_seconds
+from workflows.api.rotation import whole_seconds
 from workflows.children.manifests import requested, revoked
-from workflows.delivery.overlap import CREDENTIAL, VALUE, Overlap, Terms
+from workflows.delivery.overlap import CREDENTIAL, RESTORED, VALUE, Overlap, Terms
 from workflows.keystone import korc
 from workflows.keystone.manifests import managed
 from workflows.keystone.teardown.users_login import LOGIN
@@ -51,6 +51,8 @@ _UID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
 
 class Origin(Enum):
     """Whether a generation's child has come out of a backup, and what K-ORC has made of it then.
+
+    With drift detection, K-ORC also makes a deleted credential again without a restore. That is `RECREATED` too.
 
     ============  ==================================================  ==========================================
     origin        K-ORC                                               the generation
@@ -165,7 +167,7 @@ class Generations(Overlap):
         if self._is_gone(number):
             return "is gone from Keystone"
         if self.origin(number) is Origin.RECREATED:
-            return "was gone from Keystone before it came out of a backup"
+            return "was gone from Keystone, and K-ORC has made it again with its old secret"
         return super().ended(number)
 
     @property
@@ -282,13 +284,6 @@ class Generations(Overlap):
     def deserves_grace(self, number: int) -> bool:
         return super().deserves_grace(number) and self.origin(number) is not Origin.RECREATED
 
-    def reported(self) -> CredentialStatus:
-        status = super().reported()
-        if self.live not in self.credentials or self._is_from_backup(self.live):
-            return status  # `origin` needs the id that was delivered
-        # K-ORC may have made the live credential again, with the same secret and another id.
-        return status.model_copy(update={"id": self.id_of(self.live) or status.id})
-
     @property
     def leftovers(self) -> str | None:
         """Lists the credentials in Keystone that no child manages, for the annotation `LEFTOVERS`.
@@ -313,7 +308,7 @@ class Generations(Overlap):
 
     def origin(self, number: int) -> Origin:
         if not self._is_from_backup(number):
-            return Origin.THIS_ORDER
+            return Origin.RECREATED if self._has_new_id(number) else Origin.THIS_ORDER
         if id_ := self.id_of(number):
             # Clients have the id of a credential that K-ORC has found again. Any other id is that of a new one.
             was_delivered = id_ in (self.status.id, self.status.previous_id) or self.is_delivered(number)
@@ -326,11 +321,20 @@ class Generations(Overlap):
         may_work = self.has_secret(number) and not self._is_gone(number) and not self.expired(number)
         return Origin.UNCHECKED if may_work and not korc_has_looked else Origin.RESTORED
 
+    def _has_new_id(self, number: int) -> bool:
+        """True if the live or the previous generation has another id than the one that was delivered."""
+        delivered_id = {self.previous: self.status.previous_id, self.live: self.status.id}.get(number)
+        if number not in self.credentials or not delivered_id:
+            return False
+        return self.id_of(number) not in ("", delivered_id)
+
     def _is_from_backup(self, number: int) -> bool:
-        """True if the child was made for an order with another uid, because a restore gives the order a new one."""
+        """True if the child is marked as restored, or was made for an order with another uid."""
         child = self.credentials.get(number)
         if child is None:
             return False
+        if RESTORED in child.metadata.annotations:
+            return True
         resource = child.spec.get("resource") or {}
         made_for = _UID.search(resource.get("description", ""))
         return made_for is not None and made_for[0] != self.seen.uid  # CobaltCore records no uid

@@ -15,7 +15,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST
 from workflows.children.manifests import requested, revoked
 from workflows.children.state import Phase
-from workflows.delivery.overlap import Overlap, Terms
+from workflows.delivery.overlap import RESTORED, Overlap, Terms
 from workflows.rabbitmqvhost.bus import Answers
 from workflows.rabbitmqvhost.cluster import Bus
 from workflows.rabbitmqvhost.removal import describe_unclosed
@@ -97,8 +97,11 @@ class Users(Overlap):
     @property
     def highest_restored(self) -> int:
         """Returns the highest generation whose User has come out of a backup, or 0."""
-        made_for = {number: child.metadata.annotations.get(MADE_FOR) for number, child in self.credentials.items()}
-        restored = [number for number, uid in made_for.items() if uid not in (None, self.seen.uid)]
+        restored = []
+        for number, child in self.credentials.items():
+            annotations = child.metadata.annotations
+            if RESTORED in annotations or annotations.get(MADE_FOR) not in (None, self.seen.uid):
+                restored.append(number)
         return max(restored, default=0)
 
     @property

@@ -13,6 +13,7 @@ LONGEST_PROJECT_NAME = 64
 LABEL_LIMIT = 63
 """Longest label value the API server takes."""
 
+CHECKPOINT_LEASE = "c5c3-orders-watcher-checkpoint"
 WATCHER_LEASE = "c5c3-orders-watcher"
 """The Lease for the watchers' leader election, in their namespace."""
 

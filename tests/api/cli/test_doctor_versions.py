@@ -7,9 +7,10 @@ from contextlib import AsyncExitStack
 from activities.clients.kube.cluster import Object
 from tests.support.command_line import run
 from tests.support.world import World
+from worker.cli import workloads
 from worker.cli.doctor import versions
 
-DEPLOYMENT, STATEFUL_SET = versions.WORKLOADS
+DEPLOYMENT, STATEFUL_SET = workloads.KINDS
 
 
 def workload(namespace: str, name: str, images: list[str], replicas: int) -> Object:

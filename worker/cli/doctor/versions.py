@@ -7,7 +7,7 @@ No check here fails: an unsupported version may work, and an unknown version may
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -16,12 +16,14 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import Cluster
+from worker.cli import workloads
 from worker.cli.doctor.check import Check, ok, skip, warn
-from workflows.api.kinds import Kind
 
 AREA = "versions"
-WORKLOADS = (Kind("apps", "v1", "deployments", "Deployment"), Kind("apps", "v1", "statefulsets", "StatefulSet"))
+
+_RESYNC_PERIOD = re.compile(r"-default-resync-period[= ]['\"]?([^\s'\"]+)")
+_ZERO = re.compile(r"0[0.a-zµ]*")
 
 
 @dataclass(frozen=True)
@@ -61,7 +63,7 @@ OPENBAO = SupportedSystem("OpenBao", "2.6.2", "2.7", ("openbao", "openbao-ubi"))
 SYSTEMS = (
     KUBERNETES,
     TEMPORAL,
-    SupportedSystem("K-ORC", "2.6", "3.0", ("openstack-resource-controller",)),
+    SupportedSystem("K-ORC", "2.6", "3.0", (workloads.KORC_IMAGE,)),
     SupportedSystem("External Secrets", "0.16.2", "2.9", ("external-secrets",)),
     OPENBAO,
     SupportedSystem("cert-manager", "1.21", "1.21", ("cert-manager-controller",)),
@@ -86,20 +88,30 @@ async def of_temporal(client: Client) -> list[Check]:
 async def of_workloads(cluster: Cluster) -> list[Check]:
     """Checks each version that a Deployment or StatefulSet runs. An image that several run is checked once."""
     sources: dict[tuple[SupportedSystem, str], str] = {}
-    for kind in WORKLOADS:
-        with suppress(ClusterError):
-            async for page in cluster.pages(kind):
-                for workload in page["items"]:
-                    meta = workload["metadata"]
-                    for running in _running(workload):
-                        sources.setdefault(running, f"{kind.kind} {meta['namespace']}/{meta['name']}")
-    return [check for (system, version), source in sources.items() for check in system.checks(version, source)]
+    running = [workload for workload in await workloads.read(cluster) if workload.replicas]
+    for workload in running:
+        for system in SYSTEMS:
+            if workload.image in system.images:
+                sources.setdefault((system, workload.version), workload.title)
+    checks = [check for (system, version), source in sources.items() for check in system.checks(version, source)]
+    return checks + [check for workload in running for check in _drift_detection(workload)]
+
+
+def _drift_detection(workload: workloads.Workload) -> list[Check]:
+    periods = _RESYNC_PERIOD.findall(workload.command_line)  # the last one counts
+    if workload.image != workloads.KORC_IMAGE or not periods or _ZERO.fullmatch(periods[-1]):
+        return []
+    fact = (
+        f"{workload.title} has --default-resync-period={periods[-1]}, so K-ORC gives ended access back: it enables"
+        " disabled users, and creates deleted application credentials again with their old secrets"
+    )
+    return [warn(AREA, fact, "remove that option, and set spec.resyncPeriod on your own K-ORC objects instead")]
 
 
 async def no_deployments(cluster: Cluster) -> bool:
     """True if the cluster has no Deployment, so that its operators run outside it, as on the local stack."""
     with suppress(ClusterError):
-        return not (await cluster.list(WORKLOADS[0], metadata_only=True))["items"]
+        return not (await cluster.list(workloads.KINDS[0], metadata_only=True))["items"]
     return False
 
 
@@ -118,19 +130,6 @@ def unknown(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
     ranges = ", ".join(f"{system.name} {system.supported}" for system in systems)
     remedy = f"supported are {ranges}; images are read only if you may list Deployments and StatefulSets"
     return [warn(AREA, f"unknown versions: {names}", remedy)]
-
-
-def _running(workload: Object) -> Iterator[tuple[SupportedSystem, str]]:
-    """Yields the supported system that a workload runs, if any, with its version.
-
-    Only the first container counts, because a MariaDB server has a sidecar with the image of mariadb-operator.
-    """
-    if workload["spec"].get("replicas") == 0:
-        return
-    image = workload["spec"]["template"]["spec"]["containers"][0].get("image", "")
-    name, _, tag = image.partition("@")[0].rpartition("/")[2].partition(":")
-    version = tag or workload["metadata"].get("labels", {}).get("app.kubernetes.io/version", "")
-    yield from ((system, version) for system in SYSTEMS if name in system.images)
 
 
 def is_older(version: str, than: str) -> bool:

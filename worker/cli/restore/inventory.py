@@ -25,7 +25,7 @@ from workflows.registry import REGISTRY
 
 
 class Inventory:
-    """K-ORC's objects and the Secrets beside them, as they were before the command's first write."""
+    """K-ORC's objects, the broker's Users and the Secrets beside them, as they were before the first write."""
 
     def __init__(self, children: Sequence[Child], leases: Sequence[Child]) -> None:
         self.children = children
@@ -42,7 +42,7 @@ class Inventory:
     @classmethod
     async def read(cls, cluster: Cluster) -> Self:
         children = []
-        for kind in (*KINDS, kinds.KORC_REGION):
+        for kind in (*KINDS, kinds.KORC_REGION, kinds.BROKER_USER):
             with suppress(NotServed):
                 children += await _labelled(cluster, kind)
         leases = []

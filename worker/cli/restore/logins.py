@@ -1,12 +1,13 @@
-"""Decides on the restored passwords. Keystone may have newer ones, and nothing in the cluster shows that."""
+"""Decides on the restored logins. They may have been replaced since the backup, and the cluster does not show that."""
 
 from __future__ import annotations
 
 from activities.clients.kube.cluster import Object
 from worker.cli.restore.inventory import order_of
 from workflows.api.child import Child
-from workflows.api.kinds import KEYSTONE_SERVICE, KORC_USER, SECRET
+from workflows.api.kinds import BROKER_USER, KEYSTONE_SERVICE, KORC_APPLICATION_CREDENTIAL, KORC_USER, SECRET
 from workflows.children.manifests import REQUESTED, requested
+from workflows.delivery.overlap import RESTORED
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
 from workflows.logins import passwords
@@ -26,6 +27,15 @@ def requesting_password(user: Child) -> Object | None:
     if request.items() <= user.metadata.annotations.items():
         return None
     return {"metadata": {"annotations": request}}
+
+
+def marking_credential(child: Child) -> Object | None:
+    """Returns the patch after which an application credential or a broker's user is replaced. None for others."""
+    if child.kind not in (KORC_APPLICATION_CREDENTIAL, BROKER_USER) or order_of(child) is None:
+        return None
+    if child.deleting or "import" in child.spec or RESTORED in child.metadata.annotations:
+        return None
+    return {"metadata": {"annotations": {RESTORED: "true"}}}
 
 
 def withdrawing_login(secret: Child) -> Object | None:

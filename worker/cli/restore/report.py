@@ -31,6 +31,7 @@ class Changes(Model):
     finalizers: int = 0
     passwords: int = 0
     logins: int = 0
+    credentials: int = 0
 
 
 class Entry(Model):
@@ -103,6 +104,7 @@ def print_text(report: Report) -> None:
     out.print(f"{changes.statuses:>7}  statuses, so that K-ORC sends nothing to Keystone")
     out.print(f"{changes.finalizers:>7}  objects' finalizers, so that K-ORC can remove them")
     out.print(f"{changes.passwords:>7}  users, which get a new password after the start")
+    out.print(f"{changes.credentials:>7}  application credentials and vhost users, which are replaced too")
     out.print(f"{changes.logins:>7}  Secrets, so that K-ORC tries no outdated password")
     _print_entries(
         out,
@@ -143,5 +145,5 @@ def _next_step(report: Report) -> str:
         return "This was a dry run, so nothing was written."
     return (
         "Next: repeat each `revoke` that is younger than the backup, and start K-ORC and c5c3-orders."
-        " Once the orders have settled, run `c5c3-orders audit --resync`."
+        " Once the orders have settled, repeat each `rotate --now` too, and run `c5c3-orders audit --resync`."
     )

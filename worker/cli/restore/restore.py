@@ -12,16 +12,16 @@ from functools import partial
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.checks import renewal
 from worker.cli import show
 from worker.cli.errors import NotDone, complain
 from worker.cli.reach import Reach
 from worker.cli.reads import in_batches
-from worker.cli.restore import finalizers, logins, report, statuses
+from worker.cli.restore import finalizers, installation, logins, report, statuses
 from worker.cli.restore.inventory import Inventory
 from workflows.api.child import Child
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystone import ids
-from workflows.reconcile.naming import WATCHER_LEASE
+from workflows.lockout import disabling
 from workflows.reconcile.observed import child_of
 
 Repairs = list[tuple[str, Callable[[Child], Object | None]]]
@@ -37,12 +37,16 @@ async def run(reach: Reach, *, dry_run: bool, keep_passwords: bool, output: str)
     cluster = (await reach.clusters()).management
     await _check_stopped(cluster, reach.settings.operator_namespace, dry_run=dry_run)
     inventory = await Inventory.read(cluster)
-    if not inventory.children:
-        raise NotDone("this cluster has no K-ORC objects of orders or planes. Restore the planes' namespaces first")
+    if not inventory.children and not (await cluster.list(CONTROL_PLANE, metadata_only=True))["items"]:
+        raise NotDone(
+            "this cluster has no ControlPlane, and no children of orders. Restore the planes' namespaces first"
+        )
     if keep_passwords:
         complain(_KEPT_PASSWORDS)
 
     result = await prepare(cluster, inventory, dry_run=dry_run, keep_passwords=keep_passwords)
+    if not dry_run:
+        await installation.delete_checkpoints(cluster, reach.settings.operator_namespace)
     if output in show.DATA:
         show.data(result, output)
     else:
@@ -51,13 +55,10 @@ async def run(reach: Reach, *, dry_run: bool, keep_passwords: bool, output: str)
 
 
 async def _check_stopped(cluster: Cluster, namespace: str, *, dry_run: bool) -> None:
-    holder, is_running = await renewal(cluster, namespace, WATCHER_LEASE)
-    if not is_running:
+    running = await installation.running(cluster, namespace)
+    if not running:
         return
-    message = (
-        f"c5c3-orders is running: {holder} renews the Lease {namespace}/{WATCHER_LEASE}."
-        " Scale the Deployments of c5c3-orders and of K-ORC to zero first"
-    )
+    message = f"{running}. Scale the Deployments of c5c3-orders and of K-ORC to zero first"
     if not dry_run:
         raise NotDone(message)
     complain(f"warning: {message}")
@@ -69,6 +70,8 @@ async def prepare(
     """Repairs every child. A refused write is reported, and does not stop the others."""
     repairs: Repairs = [
         ("logins", logins.withdrawing_login),
+        ("credentials", logins.marking_credential),
+        ("statuses", disabling.forgetting_read),
         ("statuses", partial(statuses.restoring, inventory=inventory)),
         ("finalizers", finalizers.adding_lost),
         ("finalizers", finalizers.handing_over),

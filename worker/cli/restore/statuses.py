@@ -25,6 +25,7 @@ _REPORTED_FIELDS = ("name", "type", "interface", "url", "description", "tags")
 
 _RESTORED = "Restored from a backup, and not read from Keystone since"
 _INTERRUPTED = "a backup was taken before K-ORC had finished an update"
+_LOCKED_OUT = "restored from a backup of a revoked namespace"
 
 
 def restoring(child: Child, inventory: Inventory) -> Object | None:
@@ -93,9 +94,11 @@ def _of_managed(child: Child, inventory: Inventory) -> Object | None:
     id_ = inventory.id_of(child)
     declared = _as_declared(child, inventory)
     is_skipped = korc.idle(child) and child.status.id == id_
+    if adoption.declares_disabled(child) and disabling.recorded(child) is not None:
+        return None if is_skipped and korc.terminal_error(child) == _LOCKED_OUT else _for_lockout(child, id_, declared)
     if is_skipped and child.metadata.generation > 1:
         return None  # K-ORC has written this status in this cluster
-    if _has_to_be_disabled(child):
+    if _has_unsent_disable(child):
         return _for_korc_to_disable(child, id_)
     if not child.status.conditions:
         return {"id": id_, "resource": declared, "conditions": _conditions(child)}
@@ -108,18 +111,23 @@ def _of_managed(child: Child, inventory: Inventory) -> Object | None:
     return {"id": id_, "conditions": _conditions(child, korc.INVALID_CONFIGURATION, _INTERRUPTED)}
 
 
-def _has_to_be_disabled(child: Child) -> bool:
-    """True if a lockout has disabled the child, or if a person has and K-ORC had yet to send that."""
-    if not adoption.declares_disabled(child):
-        return False
-    return disabling.recorded(child) is not None or child.status.resource.get("enabled") is True
+def _for_lockout(child: Child, id_: str, declared: Object) -> Object:
+    """Returns a latched status, so that the lockout reads Keystone before K-ORC sends anything.
+
+    The resource may be gone, and its name may belong to another by now.
+    """
+    conditions = _conditions(child, korc.INVALID_CONFIGURATION, _LOCKED_OUT)
+    return {"id": id_, "resource": child.status.resource or declared, "conditions": conditions}
+
+
+def _has_unsent_disable(child: Child) -> bool:
+    """True if a person has disabled the child, and K-ORC had yet to send that."""
+    return adoption.declares_disabled(child) and child.status.resource.get("enabled") is True
 
 
 def _for_korc_to_disable(child: Child, id_: str) -> Object | None:
-    """Returns a status without conditions, because the resource may have been enabled since the backup."""
+    """Returns a status without conditions. After a latch, the order would take the resource for enabled by hand."""
     resource: Object = {}
-    if child.status.resource.get("enabled") is False:
-        resource["enabled"] = None  # a lockout would take it for Keystone's answer
     password = korc.declared_resource(child).get("passwordRef")
     if password and not passwords.applied_password(child):
         resource["appliedPasswordRef"] = password

@@ -1,0 +1,81 @@
+"""What the doctor and `after-restore` find out about the operators that run in a cluster."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+from unittest import mock
+
+import pytest
+
+from tests.support.stories.databases import Databases
+from tests.support.stories.known import in_memory
+from worker.cli import workloads
+from worker.cli.doctor import versions
+from worker.cli.errors import NotDone
+from worker.cli.restore import restore
+from workflows.api.kinds import LEASE
+
+DEPLOYMENT = workloads.KINDS[0]
+story_test = in_memory(Databases)
+
+
+async def deploy_korc(story, replicas=1, **container):
+    container = {"image": "mirror.example/orc/openstack-resource-controller:v3.0.0", **container}
+    spec = {"replicas": replicas, "template": {"spec": {"containers": [container]}}}
+    await story.admin.create(DEPLOYMENT, {"metadata": {"namespace": "orc", "name": "manager"}, "spec": spec})
+
+
+async def after_restore(story, *, dry_run=False):
+    settings = SimpleNamespace(operator_namespace="c5c3-system")
+    reach = SimpleNamespace(clusters=mock.AsyncMock(return_value=story.world.clusters), settings=settings)
+    return await restore.run(reach, dry_run=dry_run, keep_passwords=False, output="json")
+
+
+@pytest.mark.parametrize(
+    ("container", "warns"),
+    [
+        ({"args": ["--leader-elect"]}, False),
+        ({"args": ["--default-resync-period=10h"]}, True),
+        ({"args": ["-default-resync-period", "0.5h"]}, True),
+        ({"command": ["sh", "-c", "/manager --default-resync-period='$(PERIOD)'"]}, True),
+        ({"args": ["--default-resync-period=1h", "--default-resync-period=0h0m0s"]}, False),
+        ({"args": ["--default-resync-period", "0"]}, False),
+        ({"args": ["--default-resync-period=1h"], "image": "another-operator"}, False),
+    ],
+)
+@story_test
+async def test_doctor_warns_of_korcs_drift_detection(story, container, warns):
+    await deploy_korc(story, **container)
+    assert any("gives ended access back" in check.text for check in await versions.of_workloads(story.admin)) == warns
+
+
+@pytest.mark.parametrize(("replicas", "pods"), [(1, 0), (0, 1)])
+@story_test
+async def test_after_restore_refuses_while_korc_has_replicas(story, replicas, pods):
+    await deploy_korc(story, replicas)
+    await story.admin.patch(DEPLOYMENT, "orc", "manager", {"status": {"replicas": pods}}, sub="status")
+    with pytest.raises(NotDone, match="K-ORC is running: Deployment orc/manager"):
+        await after_restore(story)
+    assert await after_restore(story, dry_run=True) == 0
+
+
+@story_test
+async def test_after_restore_refuses_beside_an_installation_in_another_namespace(story):
+    meta = {"namespace": "elsewhere", "name": "c5c3-orders-watcher"}
+    await story.admin.create(LEASE, {"metadata": meta, "spec": {"holderIdentity": "pod"}})
+    running = asyncio.create_task(after_restore(story))
+    await asyncio.sleep(2)
+    await story.admin.patch(LEASE, *meta.values(), {"spec": {"renewTime": "later"}})
+    with pytest.raises(NotDone, match="renews the Lease elsewhere/"):
+        await running
+
+
+@story_test
+async def test_after_restore_deletes_the_checkpoint_of_a_cluster_that_has_only_databases(story):
+    await deploy_korc(story, replicas=0)
+    meta = {"namespace": "elsewhere", "name": "c5c3-orders-watcher-checkpoint"}
+    await story.admin.create(LEASE, {"metadata": meta})
+    for dry_run in (True, False):
+        assert await after_restore(story, dry_run=dry_run) == 0
+        assert bool(await story.admin.get(LEASE, *meta.values())) == dry_run
