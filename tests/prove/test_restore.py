@@ -71,6 +71,21 @@ async def test_namespace_that_was_revoked_before_the_backup_has_no_access_until_
         assert await tenant.accepted(secrets) == set()
 
 
+@pytest.mark.parametrize("status", [False, True])
+async def test_restored_revocation_keeps_an_administrators_later_changes(real_stack, tmp_path, status):
+    async with whole_tenant(real_stack, tmp_path) as tenant:
+        ids = await tenant.identity.role.status()
+        await tenant.revoke("--disable-projects")
+        backup = await Backup(real_stack, tenant.orders, more=["c5c3-lockout-"]).take()
+        await change(real_stack, "project", ids["projectID"], name=unique("archived"), tags=["legal-hold"])
+        await change(real_stack, "user", ids["userID"], name=unique("departed"))
+        before = await keystone_rows(real_stack)
+        async with backup.restored(status=status):
+            await tenant.shell.run(COMMAND)
+        await tenant.revoke("--disable-projects")  # it returns once the lockout has read everything
+        assert await keystone_rows(real_stack) == before
+
+
 async def test_namespace_that_was_revoked_after_the_backup_gets_no_access_back(real_stack, tmp_path):
     async with whole_tenant(real_stack, tmp_path) as tenant:
         secrets = await tenant.delivered()
@@ -101,12 +116,14 @@ async def test_command_refuses_beside_the_product_and_repairs_nothing_without_a_
     team = tenants()
     await team.ready()
     assert "error: c5c3-orders is running" in await shell.run(f"{COMMAND} || test $? = 1")
+    assert "is running" in await shell.run(f"{COMMAND} --operator-namespace default || test $? = 1")
     assert "nothing was written" in await shell.run(f"{COMMAND} --dry-run")
     async with stopped(real_stack):
         warning, report = (await shell.run(f"{COMMAND} --keep-passwords -o json")).split("\n", 1)
     assert "Keystone refuses a delivered password" in warning
-    assert json.loads(report)["changes"] == {"statuses": 0, "finalizers": 0, "passwords": 0, "logins": 1}
-    await shell.run(f"c5c3-orders rotate {team.credential.workflow_id}")
+    changes = json.loads(report)["changes"]
+    assert changes == {"statuses": 0, "finalizers": 0, "passwords": 0, "logins": 1, "credentials": 1}
+    await team.credential.ready_with(credentialGeneration=2)
     await team.user.ready_with(passwordGeneration=1)
     assert all([await team.user.logs_in(), await team.credential.logs_in()])
 

@@ -53,6 +53,7 @@ class Loop(asyncio.SelectorEventLoop):
 
     def __init__(self, clock: Clock) -> None:
         super().__init__(clock)
+        self._clock_resolution = 2e-8  # after 194 days, a float cannot add a nanosecond, and no timer would fire
         self._listeners: dict[int, tuple[asyncio.Server, Any]] = {}
 
     async def create_server(self, protocol_factory: Any, *address: Any, **options: Any) -> Any:

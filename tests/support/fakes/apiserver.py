@@ -149,6 +149,17 @@ class FakeApiServer(Cluster):
 
     # -- storage -------------------------------------------------------------------------------------------------
 
+    def put_back(self, kind: Kind, saved: Object) -> None:
+        """Stores an absent object as a snapshot of etcd has it, with its uid, generation, status and managers."""
+        meta = saved["metadata"]
+        place = (plural_of(kind), meta["namespace"], meta["name"])
+        self.version += 1
+        self._owned[place] = {
+            (each["manager"], each["operation"]): _paths(each["fieldsV1"]) for each in meta["managedFields"]
+        }
+        self.objects[place] = {**saved, "metadata": {**meta, "resourceVersion": str(self.version)}}
+        self._tell("ADDED", place, self.objects[place])
+
     def _select(self, kind: Kind, namespace: str | None, query: Mapping[str, str]) -> list[tuple[Place, Object]]:
         return [each for each in self.objects.items() if _selected(*each, kind, namespace, query)]
 

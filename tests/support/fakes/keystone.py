@@ -6,6 +6,7 @@ or roles change.
 
 from __future__ import annotations
 
+import time
 import unicodedata
 from collections import Counter
 from collections.abc import Mapping
@@ -89,6 +90,7 @@ class FakeKeystone:
     gateway           the status with which a gateway answers during an outage; without one nothing listens
     wrong_passwords   the number of logins with a wrong password, by user
     lockout_after     `lockout_failure_attempts`; a successful login and an update of the user reset the count
+    locked_until      the monotonic time until which somebody else's wrong passwords keep a user locked out
     password_life     `password_expires_days`
     credential_limit  `[application_credential] user_limit`
     passwords_refused no new password matches `password_regex`
@@ -101,6 +103,7 @@ class FakeKeystone:
     gateway: int | None = None
     wrong_passwords: Counter[str] = field(default_factory=Counter)
     lockout_after: int = 0
+    locked_until: dict[str, float] = field(default_factory=dict)
     password_life: timedelta | None = None
     credential_limit: int | None = None
     passwords_refused: bool = False
@@ -237,6 +240,8 @@ class FakeKeystone:
         return auth.get("user_id") or self._named("User", auth["username"], auth["user_domain_name"])
 
     def _locked(self, user: str) -> bool:
+        if time.monotonic() < self.locked_until.get(user, 0):
+            return True
         return 0 < self.lockout_after <= self._failures[user] and self.rows[user].maker != INSTALLATION
 
     def _expiry(self) -> dict[str, str]:

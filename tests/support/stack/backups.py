@@ -32,8 +32,8 @@ class Place(NamedTuple):
 
 @asynccontextmanager
 async def stopped(stage: Stage) -> AsyncIterator[None]:
-    """K-ORC and the product are stopped within the block. K-ORC starts first."""
-    async with stage.without("worker", "watcher"), stage.without(*KORC):
+    """The controllers that docs/how-to/restore.md names are stopped within the block. The product starts last."""
+    async with stage.without("worker", "watcher"), stage.without(*KORC, "external-secrets", "cert-manager"):
         yield
 
 
@@ -72,11 +72,10 @@ class Backup:
         """
         async with stopped(self.stage):
             await self._scale_broker(0)
-            async with self.stage.without("external-secrets", "cert-manager"):  # both create Secrets again
-                await self._lose()
-                for place, saved in self.saved.items():
-                    await self._restore(place, saved, status=status, managers=managers)
+            await self._lose()
             await self._scale_broker(1)
+            for place, saved in self.saved.items():
+                await self._restore(place, saved, status=status, managers=managers)
             yield
 
     async def _lose(self) -> None:
@@ -103,7 +102,7 @@ class Backup:
             await kube.patch(stack, *place, {"metadata": {"managedFields": saved["metadata"]["managedFields"]}})
 
     async def _scale_broker(self, replicas: int) -> None:
-        """At zero the topology operator releases its objects and deletes nothing. Its webhooks have to stay."""
+        """Only for the loss: at zero, the topology operator releases its objects and deletes nothing."""
         if any(isinstance(order, Vhost) for order in self.orders):
             where = ("management", rabbitmq.CLUSTERS, CP.namespace, planes.RABBITMQ)
             await kube.patch(self.stage.stack, *where, {"spec": {"replicas": replicas}})
@@ -112,7 +111,7 @@ class Backup:
         """Waits until each order has been reconciled, because a restored status proves nothing."""
         for order in self.orders:
             await until(order.open_runs, bool)
-        await asyncio.gather(*(order.handle.execute_update("resync_now") for order in self.orders))
+        await asyncio.gather(*(order.quiet() for order in self.orders))
 
     async def delete_orders(self) -> None:
         await asyncio.gather(*(order.delete() for order in self.orders))

@@ -39,6 +39,8 @@ from workflows.registry import REGISTRY
 _PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 10 minutes pass": (4, 150)}
 """Pauses between events: the number of turns and the seconds after each."""
 
+RESTORES = ("with status", "without status", "with its uids")
+"""The ways in which objects come back. The last is a snapshot of etcd."""
 _RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
 _KINDS = (*REGISTRY.resources.values(), *KINDS.values())
 
@@ -324,7 +326,13 @@ class Story:
                 restored = True
         return restored
 
-    async def lose_and_restore(self, refs: Sequence[OrderRef], *, status: bool) -> None:
+    async def is_restored_as(self, refs: Sequence[OrderRef], how: str) -> None:
+        """`how` is one of `RESTORES`. A real API server cannot give an object its uid back."""
+        keeps_uids = how == "with its uids" and not isinstance(self.admin, RealServer)
+        await self.lose_and_restore(refs, status=how != "without status", uids=keeps_uids)
+        await self.after_restore()
+
+    async def lose_and_restore(self, refs: Sequence[OrderRef], *, status: bool, uids: bool = False) -> None:
         """The orders and their children vanish without a teardown, and return as saved. `after_restore` is not run."""
         for kind in self._served:
             for meta in [
@@ -333,6 +341,9 @@ class Story:
                 await self.admin.patch(kind, meta["namespace"], meta["name"], {"metadata": {"finalizers": None}})
                 await self.admin.delete(kind, meta["namespace"], meta["name"], meta["uid"])
         everything, self._saved = self._saved, [each for each in self._saved if _belongs_to(each[1], refs)]
+        if uids:
+            for kind, saved in self._saved:
+                self.admin.put_back(kind, saved)
         await self.restore_missing()
         for kind, saved in self._saved:
             if status and "status" in saved:

@@ -7,6 +7,7 @@ delivered is tried after every turn.
 from __future__ import annotations
 
 import inspect
+import time
 from base64 import b64decode
 from contextlib import suppress
 
@@ -18,7 +19,7 @@ from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import ADMIN_PASSWORD, INSTALLATION, Refused, Token
 from tests.support.fakes.rules import V2_6
 from tests.support.stories import left_out
-from tests.support.stories.story import KeystoneStory, Story, event, ready
+from tests.support.stories.story import RESTORES, KeystoneStory, Story, event, ready
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
 from tests.support.world import World
 from workflows.api.kinds import CONTROL_PLANE, SECRET
@@ -35,6 +36,7 @@ class Tenants(KeystoneStory):
 
     abandoned  orders whose finalizer was removed by hand, until they are served again
     changed    a test has changed a login in Keystone by hand. No event sets it
+    reapplies  a GitOps tool creates each order of the first tenant as soon as it is gone
     forgotten  ids of the application credentials that a restore has taken from their order
     """
 
@@ -45,6 +47,7 @@ class Tenants(KeystoneStory):
         self.delivered: dict[tuple[OrderRef, str], dict[str, str]] = {}
         self.abandoned: set[OrderRef] = set()
         self.changed = False
+        self.reapplies = False
         self.forgotten: set[str] = set()
         self.keystone.lockout_after = 5
 
@@ -64,6 +67,8 @@ class Tenants(KeystoneStory):
         await self.backup_is_made()
 
     async def others_act(self) -> None:
+        if self.reapplies:
+            await self.is_placed("one")
         await super().others_act()
         await self.backups.turn()
         await self.registered.eso.turn()
@@ -93,6 +98,13 @@ class Tenants(KeystoneStory):
     @event("the {} is deleted", *_PARTS, weight=2)
     async def part_is_deleted(self, part: str) -> None:
         await self.delete_order(self.part("one", part))
+
+    @event("the first tenant is deleted, and applied again in every turn", weight=2)
+    async def is_applied_during_deletion(self) -> None:
+        await self.delete("one")
+        self.reapplies = True
+        await self.turns(30, 1)
+        self.reapplies = False
 
     @event("the role and the credential are deleted", weight=2)
     async def access_is_withdrawn(self) -> None:
@@ -138,23 +150,21 @@ class Tenants(KeystoneStory):
         if await self.world.find(ref := self.part("one", "credential")) is not None:
             await self.edit(ref, rotation={"gracePeriod": "0s"})
 
-    @event("the credential is lost and restored {} status", "with", "without", weight=2)
-    async def credential_is_restored(self, status: str) -> None:
+    @event("the credential is lost and restored {}", *RESTORES, weight=2)
+    async def credential_is_restored(self, how: str) -> None:
         """Into a tenant that still has its user and project. Later generations stay in Keystone."""
         ref = self.part("one", "credential")
         saved = any((kind.kind, live["metadata"]["name"]) == (ref.kind, ref.name) for kind, live in self._saved)
         if saved and await self.world.find(ref) is not None:
             self.forgotten |= set(self.keystone.list("ApplicationCredential", {}))
-            await self.lose_and_restore([ref], status=status == "with")
-            await self.after_restore()
+            await self.is_restored_as([ref], how)
 
-    @event("the user is lost and restored {} status", "with", "without")
-    async def user_is_restored(self, status: str) -> None:
+    @event("the user is lost and restored {}", *RESTORES)
+    async def user_is_restored(self, how: str) -> None:
         ref = self.part("one", "user")
         live = await self.world.find(ref)
         if live and any(saved["metadata"]["uid"] == live["metadata"]["uid"] for _, saved in self._saved):
-            await self.lose_and_restore([ref], status=status == "with")
-            await self.after_restore()
+            await self.is_restored_as([ref], how)
 
     # -- Keystone and its administrator -----------------------------------------------------------------------------
 
@@ -163,6 +173,16 @@ class Tenants(KeystoneStory):
         for id_ in self.keystone.list("User", {"name": "one-user", "enabled": True}):
             self.keystone.rows[id_].fields["enabled"] = False
             self.disabled.add(id_)
+
+    @event("the user is locked out for 150 seconds, just when its credential is rotated", weight=2)
+    async def user_is_locked_out(self) -> None:
+        self.lock_out("one-user", 150)
+        self.korc.restart()  # it forgets its tokens
+        await self.is_rotated("credential")
+
+    def lock_out(self, name: str, seconds: float) -> None:
+        for id_ in self.keystone.list("User", {"name": name}):
+            self.keystone.locked_until[id_] = time.monotonic() + seconds
 
     def user_is_being_written(self) -> bool:
         """True from the import that precedes a write to the first tenant's User until K-ORC has sent that write."""
@@ -191,9 +211,21 @@ class Tenants(KeystoneStory):
 
     async def heals(self) -> None:
         await super().heals()
+        self.backups.sealed = self.registered.eso.sealed = ""
         for ref in self.abandoned:  # only an order of the same name removes what was abandoned
             await self.order(ref, role="member", **self._pair("one"))
         self.keystone.rows[self.keystone.id_of("User", "admin")].secret = ADMIN_PASSWORD["password"]
+
+    async def rests(self) -> None:
+        """After a lockout, it also waits for the next try of a refused login."""
+        await super().rests()
+        if self.keystone.locked_until and await self._is_login_refused():
+            await self.turns(1, 6 * 3600)
+            await super().rests()
+
+    async def _is_login_refused(self) -> bool:
+        live = await self.world.find(self.part("one", "credential"))
+        return "may be locked out" in str(live and live.get("status"))
 
     # -- invariants -------------------------------------------------------------------------------------------------
 
@@ -223,7 +255,10 @@ class Tenants(KeystoneStory):
 
     async def _only_ordered_roles(self, tenant: str) -> None:
         ref, maker = self.part(tenant, "role"), f"User {prefix(self.part(tenant, 'user'))}user"
-        ordered = {live["spec"]["role"]} if (live := await self.world.find(ref)) else set()
+        orders = [await self.world.find(self.part(name, "role")) for name in self.orders]
+        ordered = {
+            live["spec"]["role"] for live in orders if live and live["spec"]["userRef"]["name"].startswith(tenant)
+        }
         rows = self.keystone.rows
         granted = [row.fields for row in rows.values() if row.kind == "RoleAssignment"]
         roles = {rows[each["roleID"]].fields["name"] for each in granted if rows[each["userID"]].maker == maker}
@@ -239,6 +274,9 @@ class Tenants(KeystoneStory):
 
     async def holds_in_the_end(self) -> None:
         """Deletions that other orders hold end with these orders, which `nothing_is_left` checks."""
+        if self.keystone.locked_until:
+            assert not await self._is_login_refused(), "the lockout has passed, and the login is not tried again"
+        await self._no_order_holds_its_predecessor()
         for ref in self.all_refs():
             live, auth = await self.world.find(ref), await self.auth(ref)
             served = live and ready(live) and "deletionTimestamp" not in live["metadata"]
@@ -254,6 +292,14 @@ class Tenants(KeystoneStory):
                     assert made.get("accessRules") == live["spec"].get("accessRules"), "it has other access rules"
                     roles = sorted(self.keystone.token_for(auth).roles)
                     assert roles == live["spec"].get("roles", roles), "it has other roles"
+
+    async def _no_order_holds_its_predecessor(self) -> None:
+        """A deletion that still waits needs a live order from before it, or the children that one has left."""
+        metas = [live["metadata"] for ref in self.refs("one") if (live := await self.world.find(ref))]
+        deleted = [meta["deletionTimestamp"] for meta in metas if "deletionTimestamp" in meta]
+        created = [meta["creationTimestamp"] for meta in metas if "deletionTimestamp" not in meta]
+        if deleted and created and not (self.abandoned or self.was_restored):
+            assert min(created) <= max(deleted), "a deletion waits for an order that was applied after it"
 
     async def auth(self, ref: OrderRef) -> dict[str, str]:
         secret = await self.admin.get(SECRET, ref.namespace, f"{ref.name}-credentials")

@@ -13,7 +13,7 @@ from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.rabbitmq import ADMIN, FakeBroker, FakeTopologyOperator
 from tests.support.kinds import KINDS
 from tests.support.stories import left_out
-from tests.support.stories.story import Story, event, ready
+from tests.support.stories.story import RESTORES, Story, event, ready
 from tests.support.tenants import encoded
 from tests.support.world import World
 from workflows.api.kinds import RABBITMQ_CLUSTER, RABBITMQ_VHOST, SECRET
@@ -152,13 +152,12 @@ class Vhosts(Story):
             self.clients = self.clients if kind in ("Vhost", "Secret") else set()
             await self.admin.delete(KINDS[kind], self.plane, live["metadata"]["name"], live["metadata"]["uid"])
 
-    @event("the first order is lost and restored {} status", "with", "without")
-    async def is_restored(self, status: str) -> None:
+    @event("the first order is lost and restored {}", *RESTORES)
+    async def is_restored(self, how: str) -> None:
         saved = any((kind, live["metadata"]["name"]) == (self.kind, "one") for kind, live in self._saved)
         if saved and await self.find("one") is not None:
             self.clients.clear()
-            await self.lose_and_restore([self.one], status=status == "with")
-            await self.after_restore()
+            await self.is_restored_as([self.one], how)
 
     async def delete_order(self, ref, how: str = "Background") -> None:
         self.clients = set() if ref == self.one else self.clients

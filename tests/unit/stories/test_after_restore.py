@@ -6,12 +6,16 @@ from unittest import mock
 import pytest
 
 from activities.clients.errors import ClusterError, Conflict
-from tests.support.stories.story import ready
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.fakes.rules import VERSIONS
+from tests.support.stories.known import in_memory
+from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported, roles_of, story_test
+from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import prefix
 from worker.cli.errors import NotDone
 from worker.cli.restore.report import Changes
-from workflows.api.kinds import KORC_PROJECT, KORC_USER
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
 
 ID = "c5c3.io/keystone-id"
 either_backup = pytest.mark.parametrize("status", [True, False], ids=["with status", "without status"])
@@ -75,9 +79,9 @@ async def test_dry_run_writes_nothing_and_a_second_run_has_nothing_to_do(story, 
 
 
 @story_test
-async def test_cluster_that_was_never_restored_only_gets_new_passwords(story):
+async def test_cluster_that_was_never_restored_only_gets_new_credentials(story):
     await with_service(story)
-    assert (await story.after_restore()).changes == Changes(passwords=2, logins=1)
+    assert (await story.after_restore()).changes == Changes(passwords=2, logins=1, credentials=1)
     await story.rests()
     assert all([ready(await story.world.live(ref)) for ref in (*story.refs("one"), story.service)])
     await story.holds_in_the_end()
@@ -116,6 +120,9 @@ async def test_backup_of_a_revoked_namespace_disables_a_user_that_was_enabled_si
     await story.lose_and_restore(story.all_refs(), status=status)
     await story.after_restore()
     assert (await story.after_restore()).changes == Changes()
+    for _ in range(2):  # the lockout reads the user, and then wakes K-ORC
+        await story.revocations.turn()
+        await story.korc.turn()
     await story.turns(4)
     assert row(story, "User", "one-user").fields["enabled"] is False
 
@@ -167,7 +174,7 @@ async def test_replaced_project_is_reported_with_both_ids_until_a_person_chooses
 @story_test
 async def test_refused_writes_are_listed_and_a_missing_right_ends_the_command(story):
     with mock.patch.object(story.admin, "patch", side_effect=Conflict("patching", 409, "Conflict", "it has changed")):
-        assert len((await story.after_restore()).failed) == 2
+        assert len((await story.after_restore()).failed) == 3
     forbidden = ClusterError("patching", 403, "Forbidden", "no right")
     with mock.patch.object(story.admin, "patch", side_effect=forbidden), pytest.raises(NotDone, match="no right"):
         await story.after_restore()
@@ -193,3 +200,94 @@ async def test_deleted_role_ends_on_a_replaced_project_and_on_its_replacement(st
     await story.access_is_withdrawn()
     await story.rests()
     assert (await story.world.find(story.part("one", "role")), roles_of(story, "one-user")) == (None, [])
+
+
+@pytest.mark.parametrize("how", RESTORES)
+@pytest.mark.parametrize("korc", VERSIONS)
+@story_test
+async def test_backup_of_a_revoked_team_that_is_gone_leaves_the_next_owner_of_its_name_alone(story, korc, how):
+    story.korc.version = korc
+    await story.is_revoked()
+    await story.turns(20)
+    await story.backup_is_made()
+    await story.delete("one")
+    await story.rests()
+    story.keystone.create("User", {"name": "one-user", "domainID": "default", "enabled": True}, SOMEBODY)
+    before = deepcopy(story.keystone.rows)
+    await story.is_restored_as(story.all_refs(), how)
+    await story.turns(20)
+    assert story.keystone.rows == before
+    await story.delete("one")
+    await story.rests()
+    await story.nothing_is_left()
+    assert story.keystone.rows == before
+
+
+@pytest.mark.parametrize("how", RESTORES)
+@story_test
+async def test_restored_revocation_keeps_a_later_rename_and_can_be_undone(story, how):
+    await story.is_revoked()
+    await story.turns(20)
+    await story.backup_is_made()
+    user = row(story, "User", "one-user")
+    user.fields["name"] = "departed"
+    await story.cloud_is_renamed()  # any write of the spec would now wake K-ORC
+    await story.is_restored_as(story.all_refs(), how)
+    await story.turns(20)
+    assert (user.fields["name"], user.fields["enabled"]) == ("departed", False)
+    await story.revocations.finish()
+    await story.rests()
+    assert all([ready(await story.world.live(ref)) for ref in story.refs("one")])
+
+
+@story_test
+async def test_persons_unsent_disable_is_left_to_korc(story):
+    await story.admin.patch(*child(story, "user"), {"spec": {"resource": {"enabled": False}}})
+    await story.backup_is_made()
+    await story.is_restored_as(story.all_refs(), "with status")
+    await story.turns(20)
+    assert row(story, "User", "one-user").fields["enabled"] is False
+
+
+@story_test
+async def test_snapshot_from_before_a_leak_gets_a_working_credential(story):
+    ref = story.part("one", "credential")
+    leaked = await story.auth(ref)
+    await story.grace_ends()
+    await story.is_rotated("credential")
+    await story.rests()
+    await story.credential_is_restored("with its uids")
+    await story.rests()
+    assert (bool(story._token(await story.auth(ref))), story._token(leaked)) == (True, None)
+
+
+@in_memory(Vhosts)
+async def test_snapshot_from_before_a_leak_does_not_keep_the_vhosts_ended_user(story):
+    await story.is_placed("one")
+    await story.rests()
+    await story.backup_is_made()
+    leaked = await story.login()
+    await story.edit(story.one, passwordGeneration=2)
+    await story.rests()
+    await story.is_restored("with its uids")
+    await story.turns(12, 1)
+    assert (story.broker.opens(await story.login()), story.broker.opens(leaked)) == (True, False)
+
+
+@pytest.mark.parametrize("is_previous", [False, True])
+@story_test
+async def test_credential_that_korcs_drift_detection_makes_again_is_deleted_at_once(story, is_previous):
+    story.korc.version = VERSIONS[-1]
+    ref = story.part("one", "credential")
+    leaked = await story.auth(ref)
+    if is_previous:
+        await story.is_rotated("credential")
+        await story.turns(8)
+    del story.keystone.rows[leaked["application_credential_id"]]
+    place = (KORC_APPLICATION_CREDENTIAL, story.plane, f"{prefix(ref)}credential-v1")
+    await story.admin.patch(*place, {"status": {"conditions": None}}, sub="status")  # K-ORC reconciles it again
+    await story.turns(16)
+    assert leaked["application_credential_secret"] not in [each.secret for each in story.keystone.rows.values()]
+    assert story._token(await story.auth(ref))
+    secrets = [auth.get("application_credential_secret") for auth in story.delivered.values()]
+    assert secrets.count(leaked["application_credential_secret"]) == 1, "it was delivered again, with its new id"

@@ -366,3 +366,15 @@ async def test_restored_credential_is_no_finding_before_korc_has_found_it(story)
     await story.lose_and_restore(story.refs("one"), status=False)
     await story.after_restore()
     assert await story.problems() == []
+
+
+@story_test
+async def test_resync_leaves_out_an_order_whose_users_login_was_refused(story):
+    story.lock_out("one-user", 3600)
+    story.korc.restart()
+    await story.is_rotated("credential")
+    await story.turns(8)
+    (credential,) = story.keystone.list("ApplicationCredential", {"userID": user_of(story)})
+    story.keystone.remove(credential)
+    assert (Problem.MISSING, *ids(story, "credential")) in await story.problems()
+    assert (await story.audit(resync=True)).resynced == ()

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.fakes.keystone import SOMEBODY
-from tests.support.stories.story import ready
+from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import ROLE
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_SERVICE
@@ -215,13 +215,13 @@ async def test_fields_that_a_crd_has_pruned_give_no_unrestricted_credential(stor
     assert await served(story) == (4, {"reader"}, None)
 
 
-@pytest.mark.parametrize("status", ["with", "without"])
+@pytest.mark.parametrize("how", RESTORES)
 @story_test
-async def test_restored_order_gets_a_restricted_credential_and_its_deletion_leaves_no_import(story, status):
+async def test_restored_order_gets_a_restricted_credential_and_its_deletion_leaves_no_import(story, how):
     add_service(story)
     await edit(story, roles=["member"], accessRules=[RULE], rotation={"gracePeriod": "0s"})
     await story.backup_is_made()
-    await story.credential_is_restored(status)
+    await story.credential_is_restored(how)
     await story.turns(30)
     assert await served(story) == (3, {"member"}, [RULE])
     await story.delete_order(order(story))

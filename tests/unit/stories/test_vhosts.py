@@ -14,7 +14,7 @@ from tests.support.kinds import KINDS
 from tests.support.runner import Runner
 from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
-from tests.support.stories.story import ready
+from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
 from tests.unit.stories.test_leaks import rotate_now
@@ -276,16 +276,16 @@ async def test_order_from_cobaltcore_is_taken_over_without_a_write(story):
     assert (await story.child("Vhost"))["spec"]["limits"] == {"queues": 100}
 
 
-@pytest.mark.parametrize("status", ["with", "without"])
+@pytest.mark.parametrize("how", RESTORES)
 @story_test
-async def test_a_restored_user_that_was_revoked_is_replaced_without_a_grace_period(story, status):
+async def test_a_restored_user_that_was_revoked_is_replaced_without_a_grace_period(story, how):
     await served(story)
     revoked = await story.login()
     await story.backup_is_made()
     await story.is_rotated()
     await story.turns(8, 100)
     current = await story.login()
-    await story.is_restored(status)
+    await story.is_restored(how)
     for _ in range(16):
         await story.turns(1, 5)
         assert story.broker.opens(current) or await story.login() not in (revoked, current)
