@@ -67,6 +67,8 @@ def answers(stack: Stack, port: int) -> bool:
 class Server(Part):
     """One server. Its folder and its port have the part's name."""
 
+    replication_switch = "sql_log_bin"
+
     def options(self, stack: Stack) -> tuple[str, ...]:
         """Returns the options in which the stack's servers differ."""
         return BINARY_LOG
@@ -81,7 +83,7 @@ class Server(Part):
         usr = server.prefix
         folder = stack.folder / self.name
         (folder / "tmp").mkdir(parents=True, exist_ok=True)
-        _write_init_file(stack, folder)
+        _write_init_file(stack, folder, self.replication_switch)
         self.settings_file(stack).touch(0o600)
         data = folder / "data"
         if data.exists():
@@ -172,11 +174,10 @@ def _environment(server: mariadb.Installation, folder: Path) -> dict[str, str]:
     return {"TMPDIR": str(folder / "tmp"), **server.variables}
 
 
-def _write_init_file(stack: Stack, folder: Path) -> None:
+def _write_init_file(stack: Stack, folder: Path, replication_switch: str) -> None:
     secret = root_password(stack)  # url-safe letters only, so quoting is enough
     statements = [
-        "SET sql_log_bin=0;",  # each server runs the file itself, so it is not replicated
-        "SET wsrep_on=0;",
+        f"SET {replication_switch}=0;",  # each server runs the file itself, so it is not replicated
         f"SET PASSWORD FOR 'root'@'localhost' = PASSWORD('{secret}');",
         "DROP USER IF EXISTS 'root'@'127.0.0.1', 'root'@'::1';",
         f"CREATE OR REPLACE USER 'root'@'%' IDENTIFIED BY '{secret}';",

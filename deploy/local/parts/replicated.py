@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import shutil
 import sys
 from dataclasses import replace
@@ -82,6 +83,8 @@ class ReplicationServer(Member):
 
 
 class GaleraNode(Member):
+    replication_switch = "wsrep_on"
+
     def __init__(self, number: int) -> None:
         super().__init__(GALERA, number)
         self.port_names = (self.name, f"{self.name}-cluster", f"{self.name}-ist")
@@ -91,11 +94,12 @@ class GaleraNode(Member):
         await super().prepare(stack)
 
     async def configure(self, stack: Stack) -> None:
-        """Joins the running nodes. Without one, it founds a cluster from its own data, which the others then copy."""
+        """Joins the running nodes. Without one, it founds a cluster with the newest data, which the others copy."""
         await super().configure(stack)
         peers = ",".join(f"127.0.0.1:{stack.ports[f'{node}-cluster']}" for node in GALERA.servers)
         if not any(processes.running(stack, node) for node in GALERA.servers):
             peers = ""
+            await asyncio.to_thread(_take_newest_data, stack, self.name)
             for node in GALERA.servers:
                 for state in ("grastate.dat", "gvwstate.dat", "galera.cache"):
                     (stack.folder / node / "data" / state).unlink(missing_ok=True)
@@ -148,6 +152,20 @@ class PrimaryService(Part):
 
     async def ready(self, stack: Stack) -> bool:
         return await asyncio.to_thread(mariadb.answers, stack, stack.ports[self.name])
+
+
+def _take_newest_data(stack: Stack, founder: str) -> None:
+    """The other nodes have gone on if the founder was killed. A node records its position when it stops cleanly."""
+
+    def position(node: str) -> int:
+        state = stack.folder / node / "data" / "grastate.dat"
+        recorded = re.search(r"seqno: +(\d+)", state.read_text()) if state.exists() else None
+        return int(recorded[1]) if recorded else -1
+
+    newest = max(GALERA.servers, key=position)
+    if position(newest) > position(founder):
+        shutil.rmtree(stack.folder / founder / "data")
+        shutil.copytree(stack.folder / newest / "data", stack.folder / founder / "data")
 
 
 def switch_over(stack: Stack, topology: Topology) -> str:
