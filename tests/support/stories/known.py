@@ -36,6 +36,17 @@ KINDS: dict[type[Story], int] = {
 }
 """The number of stories per kind in CI. `make test` plays fewer, and `make prove` more."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
+    "a revocation that goes on only after K-ORC's longest pause": (
+        Tenants,
+        V2_6,
+        """
+        Keystone refuses the plane's admin password; 10 minutes pass
+        the namespace is revoked
+        the credential is lost and restored with its uids; 10 s pass
+        the user is locked out for 150 seconds, just when its credential is rotated; 10 minutes pass
+        the namespace is revoked; a minute passes
+        """,
+    ),
     "a restore from before a password's rotation": (
         Tenants,
         V2_6,

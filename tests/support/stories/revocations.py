@@ -114,5 +114,6 @@ class Revocations:
             assert lockout is not None
             if lockout.settled:
                 return lockout
-            await self.story.turns(1, 10 if turn < 20 else 100)
+            # K-ORC may pause for 1000 s. The turns after that are short again, because a probe's answer expires.
+            await self.story.turns(1, 1000 if turn % 20 == 19 else 10)
         raise AssertionError(f"the lockout does not finish: {lockout.report and lockout.report.text}")
