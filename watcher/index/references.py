@@ -162,7 +162,7 @@ class References:
             if not end.is_target or end.reference not in state.held_by:
                 continue
             # With `only`, another target may serve the sources instead. If the order's user or project is deleted too,
-            # the sources probably follow in a moment, and then hold it all the same.
+            # the sources probably follow in a moment, and then hold it too.
             is_deleted_alone = not any(self._is_deleted(other) for others in self._targets(ref) for other in others)
             if end.reference.only is not None and len(self._orders[end]) > 1 and is_deleted_alone:
                 continue

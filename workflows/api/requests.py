@@ -31,6 +31,7 @@ class LiveCredential:
     revoked     the credentials up to this generation are known to have ended
     waits       a rotation cannot begin before a running grace period ends
     caveat      a sentence on the access that remains after a credential is revoked
+    in_doubt    a server has not confirmed the revocation, and `caveat` names it
     """
 
     generation: int
@@ -38,6 +39,7 @@ class LiveCredential:
     revoked: int = 0
     waits: bool = False
     caveat: str = ""
+    in_doubt: bool = False
 
     def name(self, uid: str) -> str:
         """Returns the value of `ROTATE` or `ROTATE_NOW` that names this credential, such as `<uid>/3`."""

@@ -179,7 +179,7 @@ def _not_reported_ready(order: DatabaseOrder, body: Body, reason: str, state: Ch
         message = (
             f"No credential from {creds_path(order.role_name)} yet: {message}. Its events have the cause (kubectl -n"
             f" {meta['namespace']} describe externalsecret {meta['name']}). The MariaDB may be down or read-only."
-            f" If its root password or CA has changed, or it was onboarded before there were orders, it needs"
+            f" If its root password or CA has changed, or if CobaltCore has set it up in OpenBao, it needs"
             f" {ONBOARDING} once more"
         )
         if len(order.ref.name) > _LONGEST_NAME and state.child and not state.child.status.refresh_time:

@@ -195,6 +195,7 @@ def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Live
         generation=_unix_time(status.get("credentialsRefreshedAt") or ""),
         revoked=_unix_time(status.get("credentialsRevokedUpTo") or ""),
         caveat=f"{connections} {_OBJECTS_STAY}",
+        in_doubt=connections != _CLOSED_CONNECTIONS,
     )
 
 

@@ -86,7 +86,9 @@ def name_taken(order: DatabaseOrder) -> Decision:
         f"Schema {order.schema_name!r} is taken on the shared MariaDB, by something that this order did not create. It"
         " is never taken over: order under another databaseName. If a deleted order retained the schema, recreate that"
         " order under its former name, or have the platform team release the claim by deleting Lease"
-        f" {order.plane.namespace}/{manifests.claim(order)}."
+        f" {order.plane.namespace}/{manifests.claim(order)}, and resync this order. A dropped schema's name stays"
+        " claimed too if a server did not confirm that its connections are closed. In that case, release it only after"
+        " OpenBao reaches every server again."
     )
     return refuse(reasons.COLLISION, message)
 

@@ -60,6 +60,6 @@ def describe_unconfirmed(faults: Mapping[Server, Fault]) -> str:
     if not places:
         return ""
     return (
-        f"{MAY_STAY_OPEN} {', and '.join(places)}. Ask the database's administrator to end them there"
-        " (SHOW PROCESSLIST, KILL)."
+        f"{MAY_STAY_OPEN} {', and '.join(places)}. Once that is mended, the next `rotate --now`, `revoke` or deletion"
+        " closes them. Until then, only the database's administrator can (SHOW PROCESSLIST, KILL)."
     )

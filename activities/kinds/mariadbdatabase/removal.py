@@ -7,7 +7,7 @@ The first stage needs the plane's client certificate. If that stays away, the re
 the revocation. The schema then stays claimed, and `unrevoked` records the users that are left.
 
 The name also stays claimed unless every server of a replicated MariaDB has confirmed the end of the access, because a
-remaining connection would open the next schema of that name. The schema is dropped all the same.
+remaining connection would open the next schema of that name. The schema is still dropped.
 
 If the plane is gone, there is no second chance. OpenBao then gets a short time limit, and its errors are only logged.
 """

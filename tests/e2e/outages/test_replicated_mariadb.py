@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 
 import pytest
 
@@ -128,7 +129,8 @@ async def test_faulty_server_holds_nothing_is_named_and_keeps_the_name_claimed(p
     leaked = await order.delivered()
     await plane.is_consistent()
     async with getattr(plane, fault)(plane.secondary):
-        assert pod in await plane.shell.run(f"c5c3-orders rotate --now {order.workflow_id}")
+        printed = await plane.shell.run(f"c5c3-orders rotate --now {order.workflow_id} -o json")
+        assert pod in json.loads(printed[printed.index("{") :])["warning"]
         assert not await order.logs_in(leaked)
         await delivered_login_works(program)
         assert pod in await plane.shell.run(revoke)
@@ -142,7 +144,8 @@ async def test_faulty_server_holds_nothing_is_named_and_keeps_the_name_claimed(p
 async def test_openbao_of_0_4_0_serves_orders_and_keeps_the_name_until_it_is_set_up_again(plane, order):
     plane.set_up_openbao_as_0_4_0()
     async with program_on(order, VIEW_AND_TRIGGER) as program:
-        assert "setup-database-tenant" in await plane.shell.run(f"c5c3-orders rotate --now {order.workflow_id}")
+        printed = await plane.shell.run(f"c5c3-orders rotate --now {order.workflow_id}")
+        assert ("setup-database-tenant" in printed, "all older credentials have ended" in printed) == (True, False)
         await delivered_login_works(program)
         await plane.is_consistent()
         await program.reads_secret(plane.secondary)

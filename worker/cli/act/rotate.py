@@ -58,9 +58,10 @@ class RotationResult(_Result):
 
 
 class RefreshResult(_Result):
-    """The result of `refresh`, and of `rotate` for a database."""
+    """The result of `refresh`, and of `rotate` for a database. `warning` names access that `--now` may have left."""
 
     credentials_refreshed_at: str
+    warning: str = ""
 
 
 @dataclass
@@ -264,7 +265,10 @@ def _result(request: _Request) -> RotationResult | RefreshResult:
         if not request.is_delivered:
             raise NotDone(f"the old credential of {ref.workflow_id} has ended, but no new one came: {request.obstacle}")
         issued = request.subject.status["credentialsRefreshedAt"]
-        return RefreshResult(order=ref.workflow_id, credentials_refreshed_at=issued, revoked=request.now, remark=remark)
+        warning = remark if request.live.in_doubt else ""
+        return RefreshResult(
+            order=ref.workflow_id, credentials_refreshed_at=issued, revoked=request.now, remark=remark, warning=warning
+        )
     waits_on = "" if request.is_delivered else request.obstacle
     rotated = Rotated(generation=request.live.generation, delivered=request.is_delivered, waits_on=waits_on)
     return RotationResult(order=ref.workflow_id, rotated=rotated, revoked=request.now, remark=remark)
@@ -283,7 +287,9 @@ def _print(result: RotationResult | RefreshResult) -> None:
     else:
         text = f"the next credential is not delivered yet, and the request stays. {result.rotated.waits_on}"
     print(plain(f"{result.order}: {text}"), flush=True)
-    if result.revoked:
+    if isinstance(result, RefreshResult) and result.warning:
+        print(f"{result.order}: the older credentials are revoked, but some access may be left", flush=True)
+    elif result.revoked:
         print(f"{result.order}: all older credentials have ended", flush=True)
     if result.remark:
         complain(result.remark)

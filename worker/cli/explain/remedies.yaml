@@ -607,7 +607,9 @@
           help: Delete the order, and create it again with another `spec.databaseName`.
           in_message: true
         DatabaseCollision:
-          meaning: The schema exists or is claimed, and is not this order's. The worker's log names its owner.
+          meaning: >-
+            The schema exists or is claimed, and is not this order's. The worker's log names its owner. A dropped schema's
+            name stays claimed if a server has not confirmed its deletion.
           who: tenant
           help: >-
             Delete the order, and create it again with another `spec.databaseName`. If the schema is yours, give the
