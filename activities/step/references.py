@@ -73,7 +73,7 @@ async def _waits_for_next_target(ctx: StepContext, registry: Registry, reference
     if order.deleted is None or source.creation_timestamp is None or source.creation_timestamp < order.deleted:
         return False
     if reference.child is None:
-        return True
+        return False  # nothing would show what the source has made
     # The status would not show a child that K-ORC is still at work on, or that an earlier order of the name has left.
     ref = ctx.inputs.ref.model_copy(update={"kind": reference.source.kind, "name": source.name})
     if gates.cluster_name(ref) or gates.order_name(ref):

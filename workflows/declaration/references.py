@@ -29,7 +29,7 @@ class Reference:
             and returns True if that target has to wait. Without it, every target waits
     stay    with `only`, how long every target still waits after a source's own deletion
     child   the kind of the source's children that use the target. A source that was created during the target's
-            deletion holds it only with such a child
+            deletion holds it only with such a child. Without this field, every source holds
     """
 
     source: Kind

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.audit import WRITES, Audit
 from tests.support.programs import Product
-from tests.support.waiting import reconciled, until
+from tests.support.waiting import next_second, reconciled, until
 from tests.support.world import TARGET
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystone import membership
@@ -97,6 +97,7 @@ async def test_deletion_held_by_a_role_assignment_resumes_when_the_assignment_is
         }
         meta = {"name": "member", "namespace": ref.namespace}
         assignment = await world.admin.create(KEYSTONE_ROLE_ASSIGNMENT, {"metadata": meta, "spec": spec})
+        await next_second()
         await world.delete(ref)
         live = await product.reads(ref, membership.REFERENCED_BY_ASSIGNMENTS)
         assert "deletionTimestamp" in live["metadata"]

@@ -18,6 +18,7 @@ from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
+from tests.support.waiting import next_second
 from tests.support.world import REGISTRATIONS, TARGET, World, retried, run
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystone import membership
@@ -92,6 +93,7 @@ async def test_deletion_waits_for_referring_assignments_and_then_for_credentials
     if cluster:  # an unrelated object with the same names
         body = referring(ref, world, "assignment", ref.name)
         await world.admin.create(KEYSTONE_ROLE_ASSIGNMENT, {**body, "metadata": {**body["metadata"], "name": "other"}})
+    await next_second()
     await world.delete(ref)
     before = await world.children()
     audit = Audit(world.stack)

@@ -13,6 +13,7 @@ from tests.support.metrics import DURATION, ERRORS, Change
 from tests.support.no_admission_rules import without_rules
 from tests.support.telemetry import Told
 from tests.support.tenants import CREDENTIAL, READY, ROLE, USER, Order, Tenant, ago, encoded, labels
+from tests.support.waiting import next_second
 from tests.support.world import TARGET
 from workflows.api.kinds import CONTROL_PLANE, EVENT, KEYSTONE_USER, SECRET
 from workflows.reconcile.payloads import Remains
@@ -258,6 +259,7 @@ async def test_deletion_waits_for_the_orders_that_refer_to_the_deleted_order(ten
         assert (verdict.type, verdict.reason, verdict.requeue_after) == (order.kind.condition_types[0], reason, 60)
         assert f": '{name}'. Delete them first" in verdict.message
 
+    await next_second()
     await held(role, "ReferencedByApplicationCredentials", "app")
     for order in (user, project):
         await held(order, "ReferencedByRoleAssignments", "grant")

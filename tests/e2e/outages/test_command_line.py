@@ -22,6 +22,7 @@ from tests import ROOT
 from tests.support.command_line import Output, closed_port, failed, found, run
 from tests.support.stack.scene import place_of
 from tests.support.stack.stage import LEASES, Object, Order, Stage, unique, until
+from tests.support.waiting import next_second
 
 pytestmark = pytest.mark.timeout(900)
 RBAC = "clusterroles.rbac.authorization.k8s.io"
@@ -182,6 +183,7 @@ async def held(real_stack: Stage) -> AsyncIterator[Order]:
     await order.place()
     await order.is_ready()
     await kube.apply(real_stack.stack, "management", [blocker])
+    await next_second()
     await order.delete()
     await order.reads("ReferencedByApplicationCredentials")
     yield order

@@ -41,8 +41,11 @@ async def test_gateways_404_does_not_count_as_a_finished_deletion_or_revocation(
         await replaced.ready_with(credentialGeneration=generation, previousCredentialGeneration=generation - 1)
 
         with gateway.answering(404) as fault:
-            await asyncio.gather(replaced.backdate("previousCredentialDeleteAt"), *(each.delete() for each in leaving))
-            await asyncio.gather(*(has_judged_the_404(each) for each in (*leaving, replaced)))
+            await role.delete()  # it comes first, because it would wait for the deleted credential
+            await has_judged_the_404(role)
+            others = (credential, user, project, entry)
+            await asyncio.gather(replaced.backdate("previousCredentialDeleteAt"), *(each.delete() for each in others))
+            await asyncio.gather(*(has_judged_the_404(each) for each in (*others, replaced)))
             await fault.answered(count=2 * len(leaving))
             gone_early = [each.kind for each in leaving if await each.live() is None]
             forgotten = "previousCredentialID" not in await replaced.status()

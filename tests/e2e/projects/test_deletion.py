@@ -11,6 +11,7 @@ from temporalio.client import WorkflowExecutionStatus
 
 from deploy.local import kube
 from tests.support.stack.stage import Object, Order, Stage, condition, until
+from tests.support.waiting import next_second
 
 pytestmark = pytest.mark.timeout(1800)
 Place = Callable[..., Order]
@@ -63,6 +64,7 @@ async def test_deletion_waits_for_referring_orders_and_resumes_when_they_are_del
         naming(order, "KeystoneRoleAssignment", f"{order.name}-a", role="member"),
         naming(order, "KeystoneApplicationCredential", f"{order.name}-c"),
     ])  # fmt: skip
+    await next_second()
     await order.delete()
 
     said = await order.reads("ReferencedByRoleAssignments")

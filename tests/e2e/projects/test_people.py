@@ -17,6 +17,7 @@ from temporalio.exceptions import WorkflowAlreadyStartedError
 from deploy.local import kube
 from deploy.local.parts import temporal
 from tests.support.stack.stage import Order, Plane, Stage, until
+from tests.support.waiting import next_second
 
 pytestmark = pytest.mark.timeout(1800)
 Place = Callable[..., Order]
@@ -117,6 +118,7 @@ async def test_resync_update_returns_why_an_order_or_its_deletion_waits(place: P
                  "userRef": {"name": "somebody"}, "projectRef": {"name": held.name}},
     }  # fmt: skip
     await kube.apply(real_stack.stack, "management", [blocker])
+    await next_second()
     await held.delete()
     await held.reads("ReferencedByApplicationCredentials")
     answer = await held.handle.execute_update("resync_now", result_type=dict)

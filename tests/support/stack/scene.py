@@ -12,6 +12,7 @@ from tests.support.command_line import Output, run
 from tests.support.stack.databases import ORDERS as DATABASES
 from tests.support.stack.services import Service, account, catalog
 from tests.support.stack.stage import CP, TARGET, Object, Order, Plane, Stage, condition, unique, until
+from tests.support.waiting import next_second
 
 
 @dataclass
@@ -68,6 +69,7 @@ async def staged(stage: Stage) -> AsyncIterator[Scene]:
         await asyncio.gather(ready.is_ready(), afar.is_ready(), held.is_ready(), service.is_ready(120))
         await asyncio.gather(refused.reads("ProjectCollision"), lost.reads("ControlPlaneNotFound"))
         await until(live_database, lambda live: condition(live, "Ready").get("status") == "True", 120)
+        await next_second()
         await held.delete()
         await held.reads("ReferencedByApplicationCredentials")
         yield Scene(stage, ready, afar, refused, lost, held, service, database)
