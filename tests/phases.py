@@ -120,7 +120,7 @@ QUICK = (
 REST = (
     Phase(
         "no-cluster",
-        (_RANDOM_STORIES, "temporal/workflows", "temporal", *_PACKAGING),
+        (_RANDOM_STORIES, "unit/stories/test_year.py", "temporal/workflows", "temporal", *_PACKAGING),
         processes=3,
         without=("prove",),
         clusters=False,

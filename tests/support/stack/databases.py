@@ -299,7 +299,9 @@ LOGIN, LOGOUT = "update auth/kubernetes/management/login", "update auth/token/re
 
 
 def logged_out(asked: list[str]) -> bool:
-    """True if every session among these requests has revoked its token."""
+    """True if every session that begins among these requests has revoked its token."""
+    if LOGIN in asked:
+        asked = asked[asked.index(LOGIN) :]  # the witness may have come in the middle of a session
     return asked.count(LOGIN) == asked.count(LOGOUT)
 
 
