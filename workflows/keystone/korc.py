@@ -78,6 +78,11 @@ def declared_resource(child: Child) -> dict[str, Any]:
     return child.spec.get("resource") or {}
 
 
+def grants_outside_projects(assignment: Child) -> bool:
+    """True for a managed RoleAssignment on a domain or on the system. Only CobaltCore makes those."""
+    return "resource" in assignment.spec and "projectRef" not in assignment.spec["resource"]
+
+
 def import_filter(child: Child) -> dict[str, Any]:
     """Returns the fields by which an import searches. They are empty for an import by id and for a managed child."""
     return (child.spec.get("import") or {}).get("filter") or {}

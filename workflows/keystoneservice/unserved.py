@@ -68,8 +68,7 @@ def check_limits(assignments: Sequence[Child]) -> Verdict | None:
     assignments  the order's RoleAssignments. Only CobaltCore makes one without a project, for a system role. It has
                  then served this order before, and has registered the limits
     """
-    declared = map(korc.declared_resource, assignments)
-    if any(resource and "projectRef" not in resource for resource in declared):
+    if any(map(korc.grants_outside_projects, assignments)):
         return None
     message = (
         "spec.catalog.registeredLimits is not served, and a service that enforces a missing limit refuses every"

@@ -39,9 +39,7 @@ def decide_roles(children: Manifests, seen: Seen, first: Removing | None = None)
 
     # An order could not grant a role on another scope again. Its user is disabled, which ends that access too.
     on_other_scopes = tuple(
-        child.metadata.name
-        for child in seen.of_kind(KORC_ROLE_ASSIGNMENT)
-        if "resource" in child.spec and "projectRef" not in child.spec["resource"]
+        child.metadata.name for child in seen.of_kind(KORC_ROLE_ASSIGNMENT) if korc.grants_outside_projects(child)
     )
 
     def keeps(name: str) -> bool:

@@ -76,7 +76,7 @@ class Login:
     def refusal(self, seen: Seen) -> Refusal | None:
         """Returns the refusal that the Secret records, unless its cause is a disabled user or project."""
         secret = seen.of(self.secret)
-        if secret is None or not is_refused(secret) or secret.metadata.annotations.get(CAUSE) in _DISABLED:
+        if secret is None or not password_may_be_wrong(secret):
             return None
         return Refusal(secret, self.grace_period, seen)
 
@@ -133,6 +133,11 @@ def withdraw(children: Manifests, seen: Seen, *, revoking: bool = False) -> tupl
 def is_refused(secret: Child | None) -> bool:
     """True if Keystone has refused the login, and the Secret has not got another since."""
     return secret is not None and REFUSED in secret.metadata.annotations and DOCUMENT not in secret.data
+
+
+def password_may_be_wrong(secret: Child) -> bool:
+    """True if Keystone has refused the login, and neither the user nor the project is known to be disabled."""
+    return is_refused(secret) and secret.metadata.annotations.get(CAUSE) not in _DISABLED
 
 
 def is_probed(secret: Child | None) -> bool:

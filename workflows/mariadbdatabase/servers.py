@@ -31,7 +31,7 @@ class Server(NamedTuple):
 
 
 class Fault(Enum):
-    """Says why a server has not confirmed. Each value continues a sentence that names the servers."""
+    """The reason why a server has not confirmed. Each value continues a sentence that names the servers."""
 
     NOT_SET_UP = f"where OpenBao has no connection until the platform team repeats {ONBOARDING}"
     UNANSWERED = "where OpenBao's statements have failed or got no answer, so the logins may still work there"
@@ -52,7 +52,7 @@ def servers_of(name: str, spec: Mapping[str, Any]) -> list[Server]:
 
 
 def describe_unconfirmed(faults: Mapping[Server, Fault]) -> str:
-    """Returns the remark that names these servers, or an empty string if there is none."""
+    """Returns the remark that names these servers. It is empty without faults."""
     places = []
     for fault in Fault:
         if pods := [server.pod for server in sorted(faults) if faults[server] is fault]:

@@ -33,9 +33,8 @@ from workflows.keystoneservice.accounts.account import admin_refusal, decide_acc
 from workflows.keystoneservice.delivering import delivery
 from workflows.logins.delivery import no_authority, not_published
 from workflows.logins.generations import Series
-from workflows.logins.login import is_refused
+from workflows.logins.login import password_may_be_wrong
 from workflows.logins.passwords import GENERATION, any_of_another_order, generation_of
-from workflows.logins.refusal import CAUSE
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Body, Key, Seen, child_of
 from workflows.reconcile.verdict import not_ready
@@ -264,6 +263,4 @@ async def _needs_password(ctx: ServiceContext) -> bool:
     raw = await ctx.management.get(SECRET, ctx.plane.namespace, ctx.children.name(LOGIN))
     if raw is None:
         return False
-    login = child_of(SECRET, raw)
-    is_disabled = login.metadata.annotations.get(CAUSE) in ("user", "project")  # no password logs in then
-    return is_refused(login) and not is_disabled
+    return password_may_be_wrong(child_of(SECRET, raw))

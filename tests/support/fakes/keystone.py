@@ -90,7 +90,7 @@ class FakeKeystone:
     gateway           the status with which a gateway answers during an outage; without one nothing listens
     wrong_passwords   the number of logins with a wrong password, by user
     lockout_after     `lockout_failure_attempts`; a successful login and an update of the user reset the count
-    locked_until      the monotonic time until which somebody else's wrong passwords keep a user locked out
+    locked_until      the monotonic time at which each user's lockout ends
     password_life     `password_expires_days`
     credential_limit  `[application_credential] user_limit`
     passwords_refused no new password matches `password_regex`
