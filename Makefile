@@ -1,6 +1,9 @@
 # Few verbs; each is one line that calls Python. `make demo` and `make test` set up everything they need.
 PYTHON ?= $(shell python3 -m deploy.local.interpreter || echo python3)
-INSTANCE ?= demo
+# CLUSTERED=1 on make's command line runs several nodes of each system, in an instance of its own.
+CLUSTERED = 0
+FORM = $(if $(filter-out 0 no false,$(CLUSTERED)),--clustered)
+INSTANCE ?= $(if $(FORM),clustered,demo)
 PREFIX = ~/.local
 DESTINATION = $(patsubst ~%,$(HOME)%,$(PREFIX))
 RUN = .venv/bin/python
@@ -17,7 +20,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .PHONY: demo install test test-all test-rest test-pods test-fresh check docs dist lock prove history bench scale chaos up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
-	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
+	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(FORM) $(ARGS)
 
 install:                          ## the command line, in PREFIX/bin; its packages are in PREFIX/lib/c5c3-orders
 	@$(NEW_VENV) "$(DESTINATION)/lib/c5c3-orders"
@@ -70,7 +73,7 @@ chaos: .venv/ready                ## random orders and faults on the real stack;
 	$(RUN) -m tests.chaos $(ARGS)
 
 up: .venv/ready
-	$(RUN) -m deploy.local up --instance $(INSTANCE)
+	$(RUN) -m deploy.local up --instance $(INSTANCE) $(FORM)
 
 down: .venv/ready
 	$(RUN) -m deploy.local down --instance $(INSTANCE) $(ARGS)

@@ -1,6 +1,7 @@
 """`python -m deploy.local`: the real stack on this machine, from the command line.
 
   up [--parts a,b]      bring it up; run it again to repair what broke
+  up --clustered        the same with several nodes of each system; the instance remembers that
   down [--forget]       end it; --forget deletes its data, keys and logs
   status                what runs, where, since when
   logs PART [-f]        the part's log
@@ -38,11 +39,12 @@ from deploy.local.parts import replicated
 from deploy.local.show import shown
 
 
-async def _up(instance: str, parts: list[str] | None) -> Stack:
+async def _up(instance: str, parts: list[str] | None, *, clustered: bool) -> Stack:
     began = time.monotonic()
+    here = stack.open_stack(instance, clustered=clustered)
     with shown() as progress:
         if parts is None:
-            await preflight.run(progress, stack.open_stack(instance))
+            await preflight.run(progress, here)
         found = await stack.up(instance, parts, progress)
         progress.note(f"the core is up after {time.monotonic() - began:.1f} s")
         await stack.later(instance)
@@ -52,6 +54,7 @@ async def _up(instance: str, parts: list[str] | None) -> Stack:
 
 async def _status(instance: str) -> int:
     parts = await stack.status(instance)
+    print(f"{'PART':24} {'STATE':16} {'AGE, PROCESS AND MEMORY':36} PORTS")
     for part in parts:
         where = " ".join(f"{name}:{port}" for name, port in (part.ports or {}).items())
         since = f"{part.seconds:7.0f} s  pid {part.pid}  {part.memory} MiB" if part.pid else ""
@@ -100,6 +103,7 @@ def main() -> int:
     common.add_argument("--instance", default=stack.DEFAULT, metavar="NAME")
     up = commands.add_parser("up", parents=[common])
     up.add_argument("--parts", type=lambda text: text.split(","), metavar="a,b")
+    up.add_argument("--clustered", action="store_true")
     down = commands.add_parser("down", parents=[common])
     down.add_argument("--forget", action="store_true")
     commands.add_parser("status", parents=[common])
@@ -112,7 +116,7 @@ def main() -> int:
     args = parser.parse_args()
     try:
         if args.command == "up":
-            asyncio.run(_up(args.instance, args.parts))
+            asyncio.run(_up(args.instance, args.parts, clustered=args.clustered))
         elif args.command == "down":
             asyncio.run(_down(args.instance, args.forget))
         elif args.command == "status":
@@ -122,8 +126,9 @@ def main() -> int:
         elif args.command == "switchover":
             _switch_over(args.instance, args.lag)
         else:
-            part = stack.find(args.part).name
-            file = processes.log_path(stack.existing(args.instance), part)
+            here = stack.existing(args.instance)
+            part = stack.find(here, args.part).name
+            file = processes.log_path(here, part)
             if not file.exists():
                 raise PartError(f"{part} has no log in this instance: it has no process, or was not started yet")
             os.execvp("tail", ["tail", "-n", "200", *(["-f"] if args.follow else []), str(file)])

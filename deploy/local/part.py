@@ -13,6 +13,9 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
 
+CLUSTERED = "clustered"
+"""The file that marks the folder of a clustered instance."""
+
 _saying: ContextVar[Callable[[str], None]] = ContextVar("_saying", default=lambda _text: None)
 
 
@@ -43,6 +46,10 @@ class Stack:
     home: Path
     folder: Path
     ports: Mapping[str, int]
+
+    @property
+    def is_clustered(self) -> bool:
+        return (self.folder / CLUSTERED).exists()
 
 
 class Part:

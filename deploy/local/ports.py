@@ -1,4 +1,4 @@
-"""Allocates each instance a block of free ports on 127.0.0.1 and records it in the instance's folder.
+"""Allocates each instance blocks of free ports on 127.0.0.1 and records them in the instance's folder.
 
 The search starts at a hash of the instance's name, so collisions are rare. Blocks recorded by other instances are
 skipped even if unused, because those instances may start again.
@@ -6,6 +6,7 @@ skipped even if unused, because those instances may start again.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import socket
@@ -50,34 +51,44 @@ def written(folder: Path) -> dict[str, int]:
 
 
 def choose(folder: Path, names: Sequence[str]) -> dict[str, int]:
-    """The instance's ports. Names that a newer version of the stack adds get the next ports of the same block."""
+    """The instance's ports. New names get the unused ports of its blocks, and then those of another block."""
     kept = written(folder)
     missing = [name for name in names if name not in kept]
     if not missing:
         return kept
-    if kept:
-        first = min(kept.values())
-    else:
-        taken = {p // SIZE for other in folder.parent.glob("*/ports.json") for p in written(other.parent).values()}
-        first = next(
-            (
-                b
-                for b in blocks(folder.name)
-                if b // SIZE not in taken and all(is_free(b + i) for i in range(len(names)))
-            ),
-            0,
-        )
-    unused = [first + i for i in range(SIZE) if first + i not in kept.values()]
-    if not first or len(unused) < len(missing):
-        raise PartError(
-            f"no block of {SIZE} free ports between {FIRST} and {LAST}: end what listens there, or forget an instance"
-        )
+    own = sorted(set(map(_block_of, kept.values())))
+    unused = [port for first in own for port in range(first, first + SIZE) if port not in kept.values()]
+    free_blocks = _free_blocks(folder)
+    while len(unused) < len(missing):
+        first = next(free_blocks, None)
+        if first is None:
+            remedy = "end what listens there, or forget an instance"
+            raise PartError(f"no block of {SIZE} free ports between {FIRST} and {LAST}: {remedy}")
+        unused += range(first, first + SIZE)
     ports = {**kept, **dict(zip(missing, unused, strict=False))}
     folder.mkdir(parents=True, exist_ok=True)
     half = folder / ".ports.json"
     half.write_text(json.dumps(ports, indent=1))
     half.replace(folder / "ports.json")
     return ports
+
+
+def _block_of(port: int) -> int:
+    return port - (port - FIRST) % SIZE
+
+
+def _free_blocks(folder: Path) -> Iterator[int]:
+    taken = {_block_of(port) for file in folder.parent.glob("*/ports.json") for port in written(file.parent).values()}
+    for first in blocks(folder.name):
+        if first not in taken and all(map(is_free, range(first, first + SIZE))):
+            yield first
+
+
+async def listens(port: int) -> bool:
+    """Raises OSError if no server accepts a connection there."""
+    _, writer = await asyncio.open_connection("127.0.0.1", port)
+    writer.close()
+    return True
 
 
 def holder(port: int) -> str:

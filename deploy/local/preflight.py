@@ -17,7 +17,7 @@ from deploy.local import stack
 from deploy.local.part import PartError, Stack, full_disk, home
 from deploy.local.parts import is_left_out
 from deploy.local.parts.rabbitmq import has_broker
-from deploy.local.provide import debian, golang, mariadb, programs, published, rabbitmq, venvs
+from deploy.local.provide import debian, golang, mariadb, packaged, programs, published, rabbitmq, venvs
 from deploy.local.provide.given_korc import given_korc
 from deploy.local.show import Shown
 
@@ -88,6 +88,10 @@ async def _missing(base: Path, here: Stack | None) -> Missing:
         missing.add(debian.SOURCE, "mariadb", partial(mariadb.provide, base))
     if has_broker(base) and (source := rabbitmq.source(base)):
         missing.add(source, "rabbitmq", partial(rabbitmq.provide, base))
+    if here and here.is_clustered:
+        for server in packaged.ALL:
+            if server.is_missing(base):
+                missing.add(debian.SOURCE, server.name, partial(server.provide, base))
 
     for name in stack.missing_programs(here):
         program = programs.PROGRAMS[name]

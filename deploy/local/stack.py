@@ -14,7 +14,7 @@ import shutil
 import sysconfig
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from weakref import WeakKeyDictionary
@@ -23,7 +23,7 @@ import psutil
 
 from deploy.local import ports, processes, topology
 from deploy.local.files import alone
-from deploy.local.part import NotRun, Part, PartError, Stack, _saying, external, full_disk
+from deploy.local.part import CLUSTERED, NotRun, Part, PartError, Stack, _saying, external, full_disk
 from deploy.local.part import home as home
 from deploy.local.parts import is_left_out, registry
 from deploy.local.provide import programs
@@ -52,16 +52,31 @@ class Status:
     seconds: float = 0
 
 
-def open_stack(instance: str = DEFAULT) -> Stack:
-    """The instance's folder and ports, made at the first call."""
+def open_stack(instance: str = DEFAULT, *, clustered: bool = False) -> Stack:
+    """The instance's folder and ports, made at the first call. An instance remembers that it is clustered."""
     if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", instance):
         raise PartError(f"{instance!r} is no name for an instance: use small letters, digits and dashes, at most 32")
     base = home()
     folder = base / "instances" / instance
     make_folder(folder / "run")
     folder.chmod(0o700)
-    names = [name for part in registry() for name in part.port_names]
-    return Stack(instance, base, folder, ports.choose(folder, names))
+    stack = Stack(instance, base, folder, {})
+    if clustered or stack.is_clustered:
+        _mark_as_clustered(stack)
+    names = [name for part in registry(stack.is_clustered) for name in part.port_names]
+    return replace(stack, ports=ports.choose(folder, names))
+
+
+def _mark_as_clustered(stack: Stack) -> None:
+    for system in ("TEMPORAL", "OPENBAO"):
+        if external(system):
+            raise PartError(f"a clustered stack starts all its servers: unset C5C3_STACK_{system}")
+    if not stack.is_clustered and (stack.folder / "logs").exists():
+        raise PartError(
+            f"the instance {stack.instance} is not clustered: choose another INSTANCE, or start afresh with"
+            f" `make down ARGS=--forget INSTANCE={stack.instance}`"
+        )
+    (stack.folder / CLUSTERED).touch()
 
 
 def make_folder(folder: Path) -> None:
@@ -81,9 +96,9 @@ def existing(instance: str = DEFAULT) -> Stack:
     return Stack(instance, home(), folder, kept)
 
 
-def chosen(names: Iterable[str] | None) -> list[Part]:
+def chosen(names: Iterable[str] | None, clustered: bool = False) -> list[Part]:
     """The named parts, or the default ones, with their dependencies."""
-    every = {part.name: part for part in registry()}
+    every = {part.name: part for part in registry(clustered)}
     wanted: dict[str, Part] = {}
 
     def add(name: str, by: str) -> None:
@@ -121,10 +136,10 @@ async def up(
     topology.remember(stack)
     if replicated := topology.of_plane(stack):
         also = (*also, replicated.name)
-    wanted = chosen(parts)
+    wanted = chosen(parts, stack.is_clustered)
     soon = core(wanted) if parts is None else {part.name for part in wanted}
-    soon = {part.name for part in chosen([*soon, *also])}
-    wanted = chosen([*(part.name for part in wanted), *also])
+    soon = {part.name for part in chosen([*soon, *also], stack.is_clustered)}
+    wanted = chosen([*(part.name for part in wanted), *also], stack.is_clustered)
     (stack.folder / "run" / "up").touch()
     tasks: dict[str, asyncio.Task[None]] = {}
     for part in sorted(wanted, key=lambda part: part.name not in soon):
@@ -148,7 +163,10 @@ def missing_programs(stack: Stack | None = None) -> list[str]:
         unneeded.add("korc")
     if external("KUBECONFIG") and external("TARGET_KUBECONFIG"):
         unneeded |= {"kube-apiserver", "controllers", "etcd"}
-    return [name for name in programs.OF_THE_STACK if name not in unneeded and not programs.path(home(), name).exists()]
+    names = programs.OF_THE_STACK
+    if stack and stack.is_clustered:
+        names += programs.OF_A_CLUSTERED_STACK
+    return [name for name in names if name not in unneeded and not programs.path(home(), name).exists()]
 
 
 async def provide_programs(progress: Progress = _silent) -> None:
@@ -206,7 +224,7 @@ async def down(instance: str = DEFAULT, forget: bool = False, progress: Progress
         return
     stack = Stack(instance, home(), folder, ports.written(folder))
     (folder / "run" / "up").unlink(missing_ok=True)
-    left = {part.name: part for part in registry()}
+    left = {part.name: part for part in registry(stack.is_clustered)}
     while left:
         needed = {need for part in left.values() for need in part.needs}
         level = [name for name in left if name not in needed]
@@ -245,29 +263,30 @@ async def status(instance: str = DEFAULT) -> list[Status]:
         seconds = time.time() - note.started
         return Status(part.name, "up" if answers else "does not answer", note.pid, memory, mine, seconds)
 
-    return list(await asyncio.gather(*(one(part) for part in registry())))
+    return list(await asyncio.gather(*(one(part) for part in registry(stack.is_clustered))))
 
 
-def find(name: str) -> Part:
-    for part in registry():
+def find(stack: Stack, name: str) -> Part:
+    parts = registry(stack.is_clustered)
+    for part in parts:
         if part.name == name:
             return part
-    raise PartError(f"unknown part {name!r}: there are {', '.join(sorted(p.name for p in registry()))}")
+    raise PartError(f"unknown part {name!r}: there are {', '.join(sorted(part.name for part in parts))}")
 
 
 async def stop_part(stack: Stack, name: str) -> None:
     """Ends one part cleanly; the others run on."""
-    await processes.end(stack, find(name).name)
+    await processes.end(stack, find(stack, name).name)
 
 
 async def kill_part(stack: Stack, name: str) -> None:
     """Ends one part as a crash would (SIGKILL)."""
-    await processes.end(stack, find(name).name, kill=True)
+    await processes.end(stack, find(stack, name).name, kill=True)
 
 
 async def start_part(stack: Stack, name: str, progress: Progress = _silent) -> None:
     """Starts one part that was stopped or killed, and waits until it is up again."""
-    await _bring(stack, find(name), [], progress)
+    await _bring(stack, find(stack, name), [], progress)
 
 
 def environment(stack: Stack) -> dict[str, str]:
@@ -277,7 +296,7 @@ def environment(stack: Stack) -> dict[str, str]:
     ours = [str(stack.folder / "bin"), sysconfig.get_path("scripts")]
     search = os.environ.get("PATH", "").split(os.pathsep)
     found["PATH"] = os.pathsep.join([*ours, *(folder for folder in search if folder not in ours)])
-    for part in registry():
+    for part in registry(stack.is_clustered):
         if stack.ports.keys() >= set(part.port_names):  # else it came with a newer version: `up` gives it ports
             found |= part.exports(stack)
     return found

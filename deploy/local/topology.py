@@ -53,7 +53,9 @@ _BY_NAME = {topology.name: topology for topology in (REPLICATION, GALERA)}
 
 def of_plane(stack: Stack) -> Topology | None:
     """Returns the MariaDB of the plane `cp`, or None for the ordinary server."""
-    return _BY_NAME[_record(stack).read_text()] if _record(stack).exists() else None
+    if _record(stack).exists():
+        return _BY_NAME[_record(stack).read_text()]
+    return GALERA if stack.is_clustered else None
 
 
 def service_port(stack: Stack, topology: Topology | None) -> int:

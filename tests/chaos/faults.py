@@ -96,7 +96,7 @@ class Faults:
             try:
                 yield
             finally:
-                await openbao._unseal(here)
+                await openbao.unseal(here)
         else:
             await stack.kill_part(here, part)
             if sort == "wiped":

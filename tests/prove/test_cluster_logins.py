@@ -83,7 +83,7 @@ async def rotate_authority_while_serving(here: Stack, forwarder: Forwarder) -> N
     pki.serving(here, "management")
     admin = kube.kubeconfig(here, "management")
     pki.client_kubeconfig(here, "management", "admin", admin, groups=("system:masters",))
-    await until(partial(stack.find("management").ready, here), seconds=120)
+    await until(partial(stack.find(here, "management").ready, here), seconds=120)
     forwarder.cut()
 
 

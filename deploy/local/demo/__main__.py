@@ -43,11 +43,11 @@ from deploy.local.show import Shown
 PATIENCE = 120.0
 
 
-async def demonstrate(instance: str, *, once: bool) -> None:
+async def demonstrate(instance: str, *, once: bool, clustered: bool) -> None:
     console = Console(width=None if sys.stdout.isatty() else 100, highlight=False, markup=False)
     began = time.monotonic()
     progress = Shown(console)
-    here = stack.open_stack(instance)
+    here = stack.open_stack(instance, clustered=clustered)
     has_run_before = processes.log_path(here, "watcher").exists()
     with progress.visible():
         await preflight.run(progress, here)
@@ -176,9 +176,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="make demo ARGS=", description=__doc__)
     parser.add_argument("--once", action="store_true", help="take everything back and exit")
     parser.add_argument("--instance", default=stack.DEFAULT, metavar="NAME")
+    parser.add_argument("--clustered", action="store_true", help="run several nodes of each system")
     args = parser.parse_args()
     try:
-        asyncio.run(demonstrate(args.instance, once=args.once))
+        asyncio.run(demonstrate(args.instance, once=args.once, clustered=args.clustered))
     except (PartError, Surprise) as error:
         print(f"\nerror: {error}", file=sys.stderr)
         return 1

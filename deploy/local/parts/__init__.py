@@ -14,12 +14,11 @@ from deploy.local.part import Part, PartError, Stack
 
 
 @functools.cache
-def registry() -> tuple[Part, ...]:
+def registry(clustered: bool = False) -> tuple[Part, ...]:
     """All parts in dependency order. C5C3_STACK_WITHOUT names parts that the user's cluster already has."""
-    found: dict[str, Part] = {}
-    for module in pkgutil.iter_modules(__path__):
-        for part in getattr(importlib.import_module(f"{__name__}.{module.name}"), "PARTS", ()):
-            found[part.name] = part
+    found = _parts_in(__name__)
+    if clustered:
+        found |= _parts_in("deploy.local.clustered")
     without = {name for name in os.environ.get("C5C3_STACK_WITHOUT", "").replace(",", " ").split() if name}
     if unknown := without - set(found):
         raise PartError(f"C5C3_STACK_WITHOUT names unknown parts ({', '.join(sorted(unknown))})")
@@ -32,6 +31,14 @@ def registry() -> tuple[Part, ...]:
             )
         ordered |= {p.name: p for p in free}
     return tuple(Left(p) if p.name in without else p for p in ordered.values())
+
+
+def _parts_in(package: str) -> dict[str, Part]:
+    found = {}
+    for module in pkgutil.iter_modules(importlib.import_module(package).__path__):
+        for part in getattr(importlib.import_module(f"{package}.{module.name}"), "PARTS", ()):
+            found[part.name] = part
+    return found
 
 
 class Left(Part):

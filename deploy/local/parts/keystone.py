@@ -83,15 +83,12 @@ key_repository = {folder}/fernet
 [credential]
 key_repository = {folder}/credential
 
-[cache]
-enabled = true
-backend = dogpile.cache.memory
-"""
+{sections}"""
 
 
-def auth_url(stack: Stack) -> str:
-    """The `auth_url` for clients."""
-    return f"https://127.0.0.1:{stack.ports['keystone']}/v3"
+def auth_url(stack: Stack, node: str = "keystone") -> str:
+    """The `auth_url` for clients, or that of one node of a clustered stack."""
+    return f"https://127.0.0.1:{stack.ports[node]}/v3"
 
 
 def admin_password(stack: Stack) -> str:
@@ -110,13 +107,17 @@ def rules_file(stack: Stack) -> Path:
 
 
 class Keystone(Part):
-    name = "keystone"
     needs: tuple[str, ...] = ("mariadb",)
-    port_names = ("keystone",)
     patience = 120
 
-    def __init__(self) -> None:
+    def __init__(self, name: str = "keystone") -> None:
+        self.name = name
+        self.port_names = (name,)
         self._begun: dict[Path, asyncio.Task[None]] = {}
+
+    def sections(self, stack: Stack) -> str:
+        """Returns the sections of keystone.conf in which a clustered stack differs."""
+        return "[cache]\nenabled = true\nbackend = dogpile.cache.memory\n"
 
     async def prepare(self, stack: Stack) -> None:
         """The virtual environment (a minute, once for all instances), keys and configuration."""
@@ -129,6 +130,7 @@ class Keystone(Part):
             password=password(folder / "database-password"),
             port=stack.ports["mariadb"],
             folder=folder,
+            sections=self.sections(stack),
         )
         write_secret(folder / "keystone.conf", configuration.encode())
         rules_file(stack).touch()
@@ -143,7 +145,7 @@ class Keystone(Part):
         self._begun[stack.folder] = asyncio.create_task(_fill(stack))
 
     def process(self, stack: Stack) -> Process:
-        """Runs a single process, because the cache is in its memory.
+        """Runs a single process, because the ordinary cache is in its memory.
 
         With the cache, listing projects takes 0.04 s of CPU instead of 1.0 s (63 queries, mostly for the same token's
         roles). Writes invalidate the affected entries.
@@ -154,7 +156,7 @@ class Keystone(Part):
         folder = _folder(stack)
         argv = (
             *(str(venvs.path(stack.home, "keystone") / "bin" / "python"), "-m", "uvicorn"),
-            *("--host=127.0.0.1", f"--port={stack.ports['keystone']}"),
+            *("--host=127.0.0.1", f"--port={stack.ports[self.name]}"),
             f"--ssl-certfile={folder / 'tls' / 'keystone.crt'}",
             f"--ssl-keyfile={folder / 'tls' / 'keystone.key'}",
             *("--interface=asgi3", "--lifespan=off"),
@@ -168,7 +170,7 @@ class Keystone(Part):
 
     async def ready(self, stack: Stack) -> bool:
         """Whether the version document is served, over TLS that verifies."""
-        return await asyncio.to_thread(_answers, auth_url(stack), authority_pair(stack).certificate)
+        return await asyncio.to_thread(_answers, auth_url(stack, self.name), authority_pair(stack).certificate)
 
     async def bootstrap(self, stack: Stack) -> None:
         """Waits for the database initialisation that `configure` started."""

@@ -31,9 +31,8 @@ api_addr = "{url}"
 cluster_addr = "https://127.0.0.1:{cluster_port}"
 
 storage "raft" {{
-  path = "{folder}/data"
-  node_id = "local"
-  performance_multiplier = 1
+  path = "{data}"
+  {raft_settings}
 }}
 
 listener "tcp" {{
@@ -54,8 +53,8 @@ audit "file" "witness" {{
 """
 
 
-def url(stack: Stack) -> str:
-    return external("OPENBAO") or f"https://127.0.0.1:{stack.ports['openbao']}"
+def url(stack: Stack, node: str = "openbao") -> str:
+    return external("OPENBAO") or f"https://127.0.0.1:{stack.ports[node]}"
 
 
 def audit_log(stack: Stack) -> Path:
@@ -86,11 +85,13 @@ def connection(stack: Stack) -> Connection:
     return Connection(url(stack), str(authority_pair(stack).certificate), (str(pair.certificate), str(pair.key)), token)
 
 
-class OpenBao(Part):
-    name = "openbao"
-    needs = ("management",)
-    port_names = ("openbao", "openbao-cluster")
+class Server(Part):
+    """One node. Its folder and its ports have the part's name, and all nodes have the same certificate."""
+
     later = True
+
+    def raft_settings(self, stack: Stack) -> str:
+        return 'node_id = "local"\n  performance_multiplier = 1'
 
     async def prepare(self, stack: Stack) -> None:
         """Certificates and configuration."""
@@ -99,28 +100,31 @@ class OpenBao(Part):
             return
         _program()
         folder = _folder(stack)
-        (folder / "data").mkdir(parents=True, exist_ok=True)
-        (folder / "data").chmod(0o700)
+        data = stack.folder / self.name / "data"
+        data.mkdir(parents=True, exist_ok=True)
+        data.chmod(0o700)
         # OpenBao would make this folder with mode 0600, which only root can enter.
         audit_log(stack).parent.mkdir(exist_ok=True)
         issue(authority_pair(stack), folder / "tls", "openbao-tls", (*LOCAL_NAMES, SERVICE_NAME))
         client_pair(stack)
         text = _CONFIGURATION.format(
-            url=url(stack),
-            port=stack.ports["openbao"],
-            cluster_port=stack.ports["openbao-cluster"],
+            url=url(stack, self.name),
+            port=stack.ports[self.name],
+            cluster_port=stack.ports[f"{self.name}-cluster"],
+            data=data,
+            raft_settings=self.raft_settings(stack),
             folder=folder,
             audit=audit_log(stack),
         )
-        write_secret(folder / "openbao.hcl", text.encode())
+        write_secret(stack.folder / self.name / "openbao.hcl", text.encode())
 
     def process(self, stack: Stack) -> Process | None:
         """The server itself, not the Python wrapper of the same name: that one would hide its pid."""
         if external("OPENBAO"):
             return None
-        folder = _folder(stack)
-        read = hashlib.sha256((folder / "openbao.hcl").read_bytes() + (folder / "tls" / "openbao-tls.crt").read_bytes())
-        argv = (str(_program()), "server", f"-config={folder / 'openbao.hcl'}", "-log-level=warn")
+        file = stack.folder / self.name / "openbao.hcl"
+        read = hashlib.sha256(file.read_bytes() + (_folder(stack) / "tls" / "openbao-tls.crt").read_bytes())
+        argv = (str(_program()), "server", f"-config={file}", "-log-level=warn")
         return Process(argv, version=read.hexdigest())
 
     async def ready(self, stack: Stack) -> bool:
@@ -128,28 +132,23 @@ class OpenBao(Part):
         if external("OPENBAO"):
             return True
         try:
-            await _ask(stack, "GET", "seal-status")
+            await ask(stack, "GET", "seal-status", node=self.name)
         except (aiohttp.ClientError, TimeoutError, PartError):
             return False
         return True
 
+
+class OpenBao(Server):
+    name = "openbao"
+    needs = ("management",)
+    port_names = ("openbao", "openbao-cluster")
+
     async def bootstrap(self, stack: Stack) -> None:
         """Initialised once, unsealed at every start, then the product's own bootstrap."""
         if not external("OPENBAO"):
-            await _initialise(stack)
-            await _unseal(stack)
-        reviewer = await _reviewer(stack)
-
-        def work() -> None:
-            steps = Bootstrap(connection(stack), overwrite=True)  # ports and authorities are this start's
-            steps.secret_engines()
-            steps.auth(reviewer, "c5c3-operator", "c5c3-system")
-            steps.policies()
-
-        try:
-            await asyncio.to_thread(work)
-        except BootstrapError as error:
-            raise PartError(str(error)) from None
+            await initialise(stack)
+            await unseal(stack)
+        await set_up(stack)
 
     def exports(self, stack: Stack) -> dict[str, str]:
         """For `bao` by hand; the token is in the folder."""
@@ -178,14 +177,14 @@ def _program() -> Path:
     return program
 
 
-async def _ask(stack: Stack, method: str, path: str, body: object = None) -> dict[str, Any]:
+async def ask(stack: Stack, method: str, path: str, body: object = None, node: str = "openbao") -> dict[str, Any]:
     """A request below /v1/sys that needs no token."""
     pair = client_pair(stack)
     tls = ssl.create_default_context(cafile=str(authority_pair(stack).certificate))
     tls.load_cert_chain(pair.certificate, pair.key)
     async with (
-        aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=10)) as session,
-        session.request(method, f"{url(stack)}/v1/sys/{path}", json=body, ssl=tls) as answer,
+        aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=60)) as session,
+        session.request(method, f"{url(stack, node)}/v1/sys/{path}", json=body, ssl=tls) as answer,
     ):
         content: dict[str, Any] = await answer.json(content_type=None)
         if answer.status >= 400 and path.partition("?")[0] != "health":
@@ -193,27 +192,53 @@ async def _ask(stack: Stack, method: str, path: str, body: object = None) -> dic
         return content
 
 
-async def _initialise(stack: Stack) -> None:
-    if (await _ask(stack, "GET", "seal-status"))["initialized"]:
+async def initialise(stack: Stack, node: str = "openbao") -> None:
+    if (await ask(stack, "GET", "seal-status", node=node))["initialized"]:
         if not _keys(stack).exists():
-            raise PartError(f"its keys were lost before they were written: remove {_folder(stack)} and run up again")
+            remedy = f"remove {stack.folder / node} and run up again"
+            raise PartError(f"its keys were lost before they were written: {remedy}")
         return
-    made = await _ask(stack, "PUT", "init", {"secret_shares": 1, "secret_threshold": 1})
+    made = await ask(stack, "PUT", "init", {"secret_shares": 1, "secret_threshold": 1}, node)
     write_secret(
         _keys(stack), json.dumps({"unseal_key": made["keys_base64"][0], "root_token": made["root_token"]}).encode()
     )
 
 
-async def _unseal(stack: Stack) -> None:
-    """Unseals, then waits until the single node leads itself."""
-    if (await _ask(stack, "GET", "seal-status"))["sealed"]:
-        await _ask(stack, "PUT", "unseal", {"key": json.loads(_keys(stack).read_text())["unseal_key"]})
+async def send_key(stack: Stack, node: str) -> None:
+    """Unseals the node if it is sealed."""
+    if (await ask(stack, "GET", "seal-status", node=node))["sealed"]:
+        await ask(stack, "PUT", "unseal", {"key": json.loads(_keys(stack).read_text())["unseal_key"]}, node)
+
+
+async def is_active(stack: Stack, node: str) -> bool:
+    health = await ask(stack, "GET", "health", node=node)
+    return bool(health.get("initialized") and not health.get("sealed") and not health.get("standby"))
+
+
+async def unseal(stack: Stack) -> None:
+    """Unseals the single node, then waits until it leads itself."""
+    await send_key(stack, "openbao")
     for _ in range(200):
-        health = await _ask(stack, "GET", "health")
-        if health.get("initialized") and not health.get("sealed") and not health.get("standby"):
+        if await is_active(stack, "openbao"):
             return
         await asyncio.sleep(0.1)
     raise PartError("it was unsealed but did not become active within 20 s; see its log")
+
+
+async def set_up(stack: Stack) -> None:
+    """Runs the product's own bootstrap."""
+    reviewer = await _reviewer(stack)
+
+    def work() -> None:
+        steps = Bootstrap(connection(stack), overwrite=True)  # ports and authorities are this start's
+        steps.secret_engines()
+        steps.auth(reviewer, "c5c3-operator", "c5c3-system")
+        steps.policies()
+
+    try:
+        await asyncio.to_thread(work)
+    except BootstrapError as error:
+        raise PartError(str(error)) from None
 
 
 async def _reviewer(stack: Stack) -> Reviewer:

@@ -17,13 +17,14 @@ REPOSITORY = Path(__file__).parents[3]
 
 
 class Program(Part):
-    """`worker` or `watcher`."""
+    """`worker` or `watcher`. A further replica has a number, as in `worker-1`."""
 
-    needs = ("operator", "temporal", "crds")
+    needs: tuple[str, ...] = ("operator", "temporal", "crds")
     asked_for = True
 
     def __init__(self, name: str) -> None:
         self.name = name
+        self.module = name.partition("-")[0]
         self.port_names = (name,)
 
     def process(self, stack: Stack) -> Process:
@@ -38,11 +39,11 @@ class Program(Part):
         }
         if collector := external("OTLP"):
             settings["C5C3_OTLP_ENDPOINT"] = collector
-        return Process((sys.executable, "-m", self.name), settings, REPOSITORY)
+        return Process((sys.executable, "-m", self.module), settings, REPOSITORY)
 
     def _identity(self, stack: Stack) -> dict[str, str]:
         """The token file that the kubelet would mount. Only the worker needs it, to log in to OpenBao."""
-        return {"C5C3_SERVICE_ACCOUNT_TOKEN_FILE": str(token_file(stack))} if self.name == "worker" else {}
+        return {"C5C3_SERVICE_ACCOUNT_TOKEN_FILE": str(token_file(stack))} if self.module == "worker" else {}
 
     async def ready(self, stack: Stack) -> bool:
         return await kube.answers(f"http://127.0.0.1:{stack.ports[self.name]}/readyz")

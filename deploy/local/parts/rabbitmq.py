@@ -6,7 +6,6 @@ Secret. An annotation gives the topology operator the management address, so no 
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import os
 import secrets
@@ -21,10 +20,13 @@ from deploy.local.files import write_secret
 from deploy.local.part import Part, Process, Stack, external
 from deploy.local.parts import is_left_out, planes
 from deploy.local.parts.operators import Operator
+from deploy.local.ports import listens
 from deploy.local.provide import rabbitmq
 
 ADMIN = "default-user"
 CLUSTERS = "rabbitmqclusters.rabbitmq.com"
+SINGLE_NODE = "rabbitmq"
+CLUSTERED_NODES = ("rabbitmq-0", "rabbitmq-1", "rabbitmq-2")
 _KINDS = ("vhost", "user", "permission")
 
 
@@ -68,19 +70,27 @@ async def request(stack: Stack, method: str, path: str, body: object = None) -> 
         return await response.json(content_type=None)
 
 
-def environment(stack: Stack) -> dict[str, str]:
+def nodes(stack: Stack) -> tuple[str, ...]:
+    return CLUSTERED_NODES if stack.is_clustered else (SINGLE_NODE,)
+
+
+def erlang_name(node: str) -> str:
+    return "stack@localhost" if node == SINGLE_NODE else f"{node}@localhost"
+
+
+def environment(stack: Stack, node: str) -> dict[str, str]:
     """For the server and for `rabbitmqctl`. Everything of an instance is in its folder and on loopback."""
-    here = folder(stack)
+    here = stack.folder / node
     installed = rabbitmq.installation(stack.home)
     return {
         **installed.variables,
         "PATH": os.pathsep.join([str(installed.erlang), "/usr/bin", "/bin"]),
-        "HOME": str(here),
+        "HOME": str(folder(stack)),
         "LANG": "C.UTF-8",
         "ERL_EPMD_ADDRESS": "127.0.0.1",
         "ERL_EPMD_PORT": str(stack.ports["epmd"]),
-        "RABBITMQ_NODENAME": "stack@localhost",
-        "RABBITMQ_DIST_PORT": str(stack.ports["rabbitmq-distribution"]),
+        "RABBITMQ_NODENAME": erlang_name(node),
+        "RABBITMQ_DIST_PORT": str(stack.ports[f"{node}-distribution"]),
         "RABBITMQ_CONFIG_FILE": str(here / "rabbitmq.conf"),
         "RABBITMQ_CONF_ENV_FILE": str(here / "rabbitmq-env.conf"),
         "RABBITMQ_ENABLED_PLUGINS_FILE": str(here / "enabled_plugins"),
@@ -104,7 +114,7 @@ async def describe_cluster(stack: Stack, namespace: str, name: str = planes.RABB
         "apiVersion": "rabbitmq.com/v1beta1",
         "kind": "RabbitmqCluster",
         "metadata": {"name": name, "namespace": namespace, "annotations": annotations},
-        "spec": {"replicas": 1},
+        "spec": {"replicas": len(nodes(stack))},
     }
     await kube.apply(stack, "management", [secret, cluster])
     keys = {key: key for key in login}
@@ -120,13 +130,6 @@ async def describe_cluster(stack: Stack, namespace: str, name: str = planes.RABB
         ],
     }
     await kube.patch(stack, "management", CLUSTERS, namespace, name, {"status": status}, "status")
-
-
-async def _listens(stack: Stack, port: str) -> bool:
-    """Raises OSError if it does not."""
-    _, writer = await asyncio.open_connection("127.0.0.1", stack.ports[port])
-    writer.close()
-    return True
 
 
 class _BrokerPart(Part):
@@ -150,19 +153,21 @@ class Epmd(_BrokerPart):
         return Process(argv, installed.variables)
 
     async def ready(self, stack: Stack) -> bool:
-        return await _listens(stack, "epmd")
+        return await listens(stack.ports["epmd"])
 
 
 class RabbitMQ(_BrokerPart):
-    name = "rabbitmq"
     needs = ("epmd",)
-    port_names = (name, "rabbitmq-management", "rabbitmq-distribution")
 
-    async def configure(self, stack: Stack) -> None:
+    def __init__(self, name: str = SINGLE_NODE) -> None:
+        self.name = name
+        self.port_names = (name, f"{name}-management", f"{name}-distribution")
+
+    def settings(self, stack: Stack) -> dict[str, object]:
         settings = {
-            "listeners.tcp.1": f"127.0.0.1:{stack.ports['rabbitmq']}",
+            "listeners.tcp.1": f"127.0.0.1:{stack.ports[self.name]}",
             "management.tcp.ip": "127.0.0.1",
-            "management.tcp.port": stack.ports["rabbitmq-management"],
+            "management.tcp.port": stack.ports[f"{self.name}-management"],
             "distribution.listener.interface": "127.0.0.1",
             "default_user": ADMIN,
             "default_pass": admin_password(stack),  # RabbitMQ 3 would take quotes for a part of it
@@ -170,18 +175,21 @@ class RabbitMQ(_BrokerPart):
         if rabbitmq.is_pinned(stack.home):
             # The default from RabbitMQ 4.3 on. Debian 12's version does not know the setting.
             settings["deprecated_features.permit.transient_nonexcl_queues"] = "false"
-        text = "".join(f"{key} = {value}\n" for key, value in settings.items())
+        return settings
+
+    async def configure(self, stack: Stack) -> None:
+        text = "".join(f"{key} = {value}\n" for key, value in self.settings(stack).items())
         if settings_file(stack).exists():
             text += settings_file(stack).read_text()
-        write_secret(folder(stack) / "rabbitmq.conf", text.encode())
-        write_secret(folder(stack) / "enabled_plugins", b"[rabbitmq_management].\n")
+        write_secret(stack.folder / self.name / "rabbitmq.conf", text.encode())
+        write_secret(stack.folder / self.name / "enabled_plugins", b"[rabbitmq_management].\n")
 
     def process(self, stack: Stack) -> Process:
         server = rabbitmq.installation(stack.home).scripts / "rabbitmq-server"
-        return Process((str(server),), environment(stack), folder(stack))
+        return Process((str(server),), environment(stack, self.name), stack.folder / self.name)
 
     async def ready(self, stack: Stack) -> bool:
-        return await _listens(stack, "rabbitmq-management") and await _listens(stack, "rabbitmq")
+        return await listens(stack.ports[f"{self.name}-management"]) and await listens(stack.ports[self.name])
 
 
 class TopologyOperator(Operator):

@@ -44,12 +44,12 @@ async def unpack(
     if root.exists():
         return root
     if not is_available():
-        raise PartError(f"this machine has no apt, so {packages[0]} cannot be fetched; {remedy}")
+        raise PartError(f"this machine has no apt, so {name} cannot be fetched; {remedy}")
     # All packages share one lock, because apt refuses two updates of its lists at a time.
     async with alone(home / "debian" / ".lock"):
         if root.exists():
             return root
-        say(f"fetching {packages[0]} with apt")
+        say(f"fetching {name} with apt")
         scratch = home / "debian" / f".{name}.new"
         shutil.rmtree(scratch, ignore_errors=True)
         (scratch / "debs").mkdir(parents=True)

@@ -82,8 +82,8 @@ class Program:
 
     @property
     def flags(self) -> tuple[str, ...]:
-        """Kubernetes stays optimized, because the API server is the busiest program of the stack."""
-        return FLAGS if self.module == "kubernetes" else (*FLAGS, *UNOPTIMIZED)
+        """Kubernetes and Temporal stay optimized, because their servers are the busiest programs of the stack."""
+        return FLAGS if self.module in ("kubernetes", "temporal") else (*FLAGS, *UNOPTIMIZED)
 
 
 # In the order of need.
@@ -144,6 +144,9 @@ PROGRAMS = {
         },
     ),
     "topology-operator": Program("operators", f"{TOPOLOGY}/stack", packages=30),
+    "temporal-server": Program("temporal", "go.temporal.io/server/cmd/server", packages=1519),
+    "temporal-sql-tool": Program("temporal", "go.temporal.io/server/cmd/tools/sql", packages=5),
+    "temporal-ui": Program("temporal", "github.com/temporalio/ui-server/v2/cmd/server", packages=50),
     # No part of the stack: a test of our traces sends them to it.
     "collector": Program("collector", "./", packages=556),
     "helm": Program(
@@ -159,7 +162,8 @@ PROGRAMS = {
         installed=Installed("helm version --short", (3, 17), (4, 0)),
     ),
 }
-OF_THE_STACK = tuple(name for name in PROGRAMS if name not in ("collector", "helm"))
+OF_A_CLUSTERED_STACK = tuple(name for name, program in PROGRAMS.items() if program.module == "temporal")
+OF_THE_STACK = tuple(name for name in PROGRAMS if name not in ("collector", "helm", *OF_A_CLUSTERED_STACK))
 
 
 def key(program: Program, modules: Path = MODULES) -> str:

@@ -122,8 +122,8 @@ def bank(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bank]:
         serving(made, mariadb.MariaDB()),
         serving(folds, mariadb.MariaDB(), "--event-scheduler=DISABLED", *options),
     ):
-        asyncio.run(openbao._initialise(made))
-        asyncio.run(openbao._unseal(made))
+        asyncio.run(openbao.initialise(made))
+        asyncio.run(openbao.unseal(made))
         steps = Bootstrap(openbao.connection(made))
         steps.secret_engines()
         reviewer = Reviewer("https://127.0.0.1:1", openbao.authority_pair(made).certificate.read_text(), JWT)

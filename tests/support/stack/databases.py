@@ -313,7 +313,7 @@ async def sealed(stage: Stage) -> AsyncIterator[None]:
     try:
         yield
     finally:
-        await openbao._unseal(stage.stack)
+        await openbao.unseal(stage.stack)
 
 
 @asynccontextmanager

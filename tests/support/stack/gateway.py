@@ -133,7 +133,7 @@ class Gateway:
 @asynccontextmanager
 async def gateway_before_keystone(stage: Stage) -> AsyncIterator[Gateway]:
     """Within the block all clients reach Keystone through the gateway. Afterwards Keystone has its port back."""
-    here, part = stage.stack, stacks.find("keystone")
+    here, part = stage.stack, stacks.find(stage.stack, "keystone")
     moved = dataclasses.replace(here, ports={**here.ports, "keystone": _free_port()})
     process = part.process(moved)
     assert process is not None

@@ -44,13 +44,18 @@ async def readable(stage: Stage) -> dict[str, bytes]:
     return {
         "histories": b"\n".join((await stage.histories()).values()),
         "visibility": b"\n".join(runs),
-        "worker's log": stage.log("worker").encode(),
-        "watcher's log": stage.log("watcher").encode(),
+        "worker's log": _logs(stage, "worker"),
+        "watcher's log": _logs(stage, "watcher"),
         "traces": b"\n".join(stage.traces),
         "metrics": await metrics(stage, "worker") + await metrics(stage, "watcher"),
         "orders": json.dumps(orders).encode(),
         "events": json.dumps(events).encode(),
     }
+
+
+def _logs(stage: Stage, program: str) -> bytes:
+    """The logs of all its replicas."""
+    return b"".join(file.read_bytes() for file in (stage.stack.folder / "logs").glob(f"*{program}*.log"))
 
 
 async def metrics(stage: Stage, program: str) -> bytes:

@@ -90,7 +90,7 @@ async def _connected(here: Stack, traces: list[bytes]) -> AsyncIterator[Stage]:
 async def mend(stage: Stage) -> None:
     """Restarts dead parts, because a test may have failed after killing one."""
     here = stage.stack
-    wanted = [part for part in stack.chosen((*PARTS, *PRODUCT)) if not part.why_skipped(here)]
+    wanted = [part for part in stack.chosen((*PARTS, *PRODUCT), here.is_clustered) if not part.why_skipped(here)]
     absent = [part for part in wanted if processes.running(here, part.name) is None]
     await stage.start(*(part.name for part in absent if part.process(here) is not None and not stage.away[part.name]))
 

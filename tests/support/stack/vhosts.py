@@ -175,7 +175,8 @@ class Bus:
     async def control(self, *words: str) -> str:
         """Runs rabbitmqctl."""
         program = installed.installation(self.stage.stack.home).scripts / "rabbitmqctl"
-        return await run(program, *words, env=rabbitmq.environment(self.stage.stack), remedy="see the broker's log")
+        variables = rabbitmq.environment(self.stage.stack, rabbitmq.nodes(self.stage.stack)[0])
+        return await run(program, *words, env=variables, remedy="see the broker's log")
 
 
 @asynccontextmanager

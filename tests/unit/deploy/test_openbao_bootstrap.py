@@ -48,8 +48,8 @@ async def _up(stack: Stack) -> None:
         if await part.OpenBao().ready(stack):
             break
         await asyncio.sleep(0.1)
-    await part._initialise(stack)
-    await part._unseal(stack)
+    await part.initialise(stack)
+    await part.unseal(stack)
 
 
 @pytest.fixture

@@ -56,7 +56,7 @@ class Parts:
         self.monkeypatch = monkeypatch
 
     def are(self, *parts: Part) -> None:
-        self.monkeypatch.setattr(stack, "registry", lambda: parts)
+        self.monkeypatch.setattr(stack, "registry", lambda _clustered: parts)
 
 
 @pytest.fixture
