@@ -13,6 +13,7 @@ from typing import Any
 import hvac
 import requests
 
+from activities.clients.openbao.consistency import read_own_writes
 from deploy.openbao import layout
 from workflows.api.tenant_store import TENANT
 
@@ -39,6 +40,7 @@ class Connection:
         session = requests.Session()
         session.trust_env = False
         session.verify, session.cert = self.verify, self.cert
+        read_own_writes(session)
         return hvac.Client(
             url=self.url,
             token=self.token,

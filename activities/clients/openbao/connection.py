@@ -28,6 +28,7 @@ from activities.clients.errors import NoConnection, OpenBaoError
 from activities.clients.keyfile import nameless
 from activities.clients.metrics import openbao_request
 from activities.clients.openbao import database_errors
+from activities.clients.openbao.consistency import read_own_writes
 from workflows.api.openbao import ONBOARDING, Bao, creds_path
 
 ROLE = "c5c3-operator"
@@ -48,6 +49,11 @@ _NO_REVIEW = (
 _OLD_POLICY = (
     "Policy c5c3-operator in OpenBao does not let the product check a schema's owner on the MariaDB: run"
     " `c5c3-orders openbao setup-policies` once more. "
+)
+
+_STALE_STANDBY = (
+    "OpenBao does not find a role that was just written. Its standby nodes do that before version 2.7: upgrade it, or"
+    " set disable_standby_reads = true in its configuration. "
 )
 
 _NOT_ALLOWED = "not an allowed role"
@@ -73,6 +79,7 @@ class OpenBaoConnection:
         self._session.trust_env = False
         self._session.adapters.clear()
         self._session.mount("https://", _Pinned(context))
+        read_own_writes(self._session)
         # The raw adapter, because hvac's client takes tokens, addresses and certificates from the environment.
         self._adapter = hvac.adapters.RawAdapter(
             base_uri=bao.server,
@@ -259,6 +266,8 @@ def _hint(status: int, path: str, text: str) -> str:
     if path.startswith(creds_path("")):
         if status == 403:
             return _OLD_POLICY
+        if "unknown role" in text:
+            return _STALE_STANDBY
         return _OLD_ONBOARDING if _NOT_ALLOWED in text else ""
     if status == 403:  # a permission is missing
         return _BOOTSTRAP

@@ -47,6 +47,8 @@ class ScriptedOpenBao:
     answers  status, body and where else to ask, by `METHOD path`
     delay    seconds before each answer
     drip     seconds before each byte of a body
+
+    As with OpenBao 2.7, the response to a write has an index. Here that is the request's number.
     """
 
     port: int
@@ -104,6 +106,8 @@ def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[S
             status, body, location = made.answers.get(f"{self.command} {self.path}", (404, b'{"errors":[]}', ""))
             self.send_response(status)
             self.send_header("Content-Length", str(len(body)))
+            if self.command != "GET":
+                self.send_header("X-Vault-Index", str(len(made.asked)))
             if location:
                 self.send_header("Location", location)
             self.end_headers()

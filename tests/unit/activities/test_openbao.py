@@ -25,6 +25,7 @@ from activities.clients.errors import OpenBaoError, UsersStay
 from activities.clients.openbao.connection import tls
 from activities.clients.openbao.sessions import OpenBao
 from deploy.local.authority import authority
+from deploy.openbao.bootstrap import Connection
 from tests.support.encodings import SAVED
 from tests.support.fakes.scripted_openbao import (
     LOGIN,
@@ -566,3 +567,30 @@ async def _until(holds: Callable[[], bool]) -> None:
     while not holds():
         assert time.monotonic() < end
         await asyncio.sleep(0.02)
+
+
+async def test_each_request_asks_a_standby_for_the_sessions_latest_write(server, client):
+    server.says(f"POST {ROLE}", 204, b"")
+    async with client.session(server.bao, server.pair, soon()) as session:
+        await session.read_role(NAME)
+        await session.write_role(NAME, role("a", "openstack"))
+        await session.read_role(NAME)
+    assert [request.headers.get("X-Vault-Index") for request in server.asked] == [None, "1", "1", "3", "3"]
+    assert {request.headers["X-Vault-Inconsistent"] for request in server.asked[1:]} == {"forward-active-node"}
+
+
+def test_setup_asks_a_standby_for_its_latest_write(server):
+    server.says(f"POST {ROLE}", 204, b"")
+    pair = (str(server.client.certificate), str(server.client.key))
+    setup = Connection(server.bao.server, str(server.ca.certificate), pair, TOKEN).client()
+    setup.write_data(ROLE.removeprefix("/v1/"), data={})
+    setup.read(ROLE.removeprefix("/v1/"))
+    assert server.asked[-1].headers["X-Vault-Index"] == "1"
+
+
+async def test_role_that_an_older_standby_does_not_have_yet_names_the_remedy(server, client):
+    server.says(f"POST {ROLE}", 204, b"")
+    server.says(f"GET {ROLE.replace('roles', 'creds')}", 400, {"errors": [f"unknown role: {NAME}"]})
+    async with client.session(server.bao, server.pair, soon()) as session:
+        with pytest.raises(OpenBaoError, match="disable_standby_reads"):
+            await session.run(NAME, role("a", "openstack"))
