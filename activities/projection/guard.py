@@ -15,6 +15,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.projection.errors import Moved, StepExpired
 from workflows.api.controlplane import ControlPlane, is_paused, plane_for
 from workflows.api.kinds import CONTROL_PLANE, Kind
+from workflows.api.requests import ROTATE_NOW
 from workflows.reconcile.gates import Gate
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import STEP_DEADLINE
@@ -27,6 +28,7 @@ class _Expected(NamedTuple):
     generation: int
     deleting: bool
     gone: bool
+    revokes: str
 
 
 class WriteGuard:
@@ -42,6 +44,7 @@ class WriteGuard:
     plane      the plane's key, empty to skip reading it
     consent    the gate for the plane's consent, which a removal does not need
     restoring  the order is served although it is paused, as after `revoke --undo`
+    revokes    the request of `rotate --now` that the step serves, if any
     """
 
     def __init__(
@@ -59,11 +62,12 @@ class WriteGuard:
         plane: str = "",
         consent: Callable[[ControlPlane | None], Gate | None] | None = None,
         restoring: bool = False,
+        revokes: str = "",
     ) -> None:
         self._home = home
         self._kind = kind
         self._ref = ref
-        self._expected = _Expected(uid, generation, deleting, gone)
+        self._expected = _Expected(uid, generation, deleting, gone, revokes)
         self._verified = False
         self._planes = planes
         self._plane = plane
@@ -110,6 +114,10 @@ class WriteGuard:
             raise Moved(f"the spec of {self._ref.key} has changed")
         if deleting != self._expected.deleting:
             raise Moved(f"{self._ref.key} is {'not ' if self._expected.deleting else ''}being deleted")
+        # A restored Temporal repeats steps that have long finished. An old request would end the newest login.
+        request = (meta.get("annotations") or {}).get(ROTATE_NOW, "")
+        if self._expected.revokes and request not in ("", self._expected.revokes):
+            raise Moved(f"{self._ref.key} has a newer request for a rotation")
 
     async def _read_plane(self) -> Object | None:
         namespace, _, name = self._plane.partition("/")

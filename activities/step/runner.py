@@ -173,6 +173,7 @@ class StepRunner:
             plane=plane_key if rereads_plane else "",
             consent=consent,
             restoring=inputs.order.restoring,
+            revokes=inputs.order.replaces if inputs.order.revokes else "",
         )
         return replace(ctx, guard=guard)
 

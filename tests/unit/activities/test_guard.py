@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
@@ -150,3 +151,15 @@ async def test_nothing_is_written_for_a_spec_that_was_edited_while_the_step_wait
     await guard(generation=2, begun=time.monotonic()).check()
     with pytest.raises(Moved, match="has changed"):
         await guard(generation=1, begun=time.monotonic()).check()
+
+
+@pytest.mark.parametrize(("request_now", "is_obsolete"), [("u/1", False), ("", False), ("u/2", True)])
+async def test_step_for_an_earlier_rotate_now_writes_nothing(request_now, is_obsolete):
+    cluster = OrderAndPlane(_ASSIGNED, deleting=False)
+    cluster._order["metadata"]["annotations"] = {"c5c3.io/rotate-now": request_now}
+    runner = Runner(SimpleNamespace(management=cluster, get=AsyncMock(return_value=cluster)))
+    usual = inputs("MariaDBDatabase")
+    revoking = usual.model_copy(update={"order": usual.order.model_copy(update={"replaces": "u/1", "revokes": True})})
+    with pytest.raises(Moved, match="newer request") if is_obsolete else nullcontext():
+        await (await runner._writing(revoking)).guard.check()
+    await (await runner._writing(usual)).guard.check()
