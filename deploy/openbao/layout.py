@@ -132,6 +132,8 @@ The driver sets the variable when it connects, and a value other than ON or OFF 
 
 _SHORT_WAITS = {"timeout": "5s", "readTimeout": "5s"}
 """OpenBao runs one request at a time on a connection, so a server that has hung must not keep it for long."""
+_PRIMARYS_WAITS = {**_SHORT_WAITS, "readTimeout": "30s"}
+"""Longer than a step waits, because the primary also drops schemas."""
 
 
 class ServerAddress(NamedTuple):
@@ -163,7 +165,7 @@ class Tenant:
 
     def connection(self, password: str) -> dict[str, Any]:
         """The connection to the primary, restricted to Keystone's role and this plane's orders."""
-        body = self._connection(self.address, _ONLY_THE_PRIMARY, password)
+        body = self._connection(self.address, _ONLY_THE_PRIMARY | _PRIMARYS_WAITS, password)
         body["allowed_roles"].insert(0, self.name)
         return body
 

@@ -22,7 +22,7 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.converter import DataConverter, DefaultFailureConverterWithEncodedAttributes
 from temporalio.runtime import Runtime
-from temporalio.service import HttpConnectProxyConfig, RPCError, RPCStatusCode
+from temporalio.service import HttpConnectProxyConfig, KeepAliveConfig, RPCError, RPCStatusCode
 from yarl import URL
 
 from activities.clients import proxies
@@ -32,6 +32,9 @@ from worker.runtime.credentials import BadCredentials
 from worker.runtime.telemetry.tracing import Tracing
 from worker.settings import ConnectionSettings
 from workflows.run.search import ALL as SEARCH
+
+_KEEP_ALIVE = KeepAliveConfig(interval_millis=15_000, timeout_millis=10_000)
+"""A silent server is left after 25 seconds instead of 45. Temporal admits a ping every ten seconds."""
 
 _log = logging.getLogger(__name__)
 
@@ -94,6 +97,7 @@ async def connect(
                 data_converter=converter,
                 interceptors=[Tracing()],
                 connect_timeout=timedelta(seconds=5),
+                keep_alive_config=_KEEP_ALIVE,
                 identity=identity,
                 runtime=runtime,
                 http_connect_proxy_config=proxy,

@@ -99,6 +99,7 @@ def test_database_connection_allows_the_roles_of_keystone_and_of_the_planes_orde
     assert tenant.name == "keystone-identity"
     assert body["allowed_roles"] == ["keystone-identity", "order.openstack.*"]
     assert body["connection_url"].startswith("{{username}}:{{password}}@tcp(maria.identity.svc:3306)/?")
+    assert "readTimeout=30s" in body["connection_url"]
     assert body["verify_connection"] is False
 
 
