@@ -22,6 +22,7 @@ from temporalio.service import RPCError, RPCStatusCode
 
 from watcher.index.orders import Plane
 from worker.runtime import problems
+from worker.runtime.telemetry.tracing import ORDER
 from workflows.api.controlplane import PAUSED
 from workflows.api.lockout import Lockout
 from workflows.lockout import contract
@@ -117,7 +118,7 @@ class TemporalSignaller:
         if len(ref.workflow_id) > LONGEST_ID:
             text = f"its workflow id is longer than {LONGEST_ID} characters; delete it and order under a shorter name"
             raise NotAccepted(text, affects_all=False)
-        attributes: dict[str, str | bool] = {"c5c3.order": ref.workflow_id, "c5c3.start": plane is not None}
+        attributes: dict[str, str | bool] = {ORDER: ref.workflow_id, "c5c3.start": plane is not None}
         with _tracer.start_as_current_span("ring", attributes=attributes):
             try:
                 if plane is not None:

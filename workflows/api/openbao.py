@@ -63,5 +63,9 @@ TAKEN = 1242
 READ_ONLY = "server is read-only"
 """The words in the error 1231 with which a replica refuses OpenBao's connection for the primary."""
 
-ONBOARDING = "`c5c3-orders openbao setup-database-tenant`"
+LOGIN_OPTIONS = "--url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE"
+"""The options that `c5c3-orders openbao` needs for each step that writes to OpenBao."""
+STORE_OPTIONS = "--url OPENBAO_URL --kubeconfig FILE"
+"""Those for the step `setup-eso-tenant`."""
+ONBOARDING = f"`c5c3-orders openbao setup-database-tenant NAMESPACE PLANE --kubeconfig FILE {LOGIN_OPTIONS}`"
 """The command that messages name if OpenBao is not set up for a plane's database."""

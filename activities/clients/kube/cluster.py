@@ -12,7 +12,7 @@ import json
 import logging
 import re
 from collections.abc import AsyncGenerator, Collection, Mapping
-from contextlib import AbstractContextManager, aclosing, nullcontext, suppress
+from contextlib import aclosing, suppress
 from typing import Any
 from urllib.parse import urlencode
 
@@ -25,6 +25,7 @@ from activities.clients.kube.reads import SharedReads
 from activities.clients.kube.renewal import Renew
 from activities.clients.kube.transport import Transport
 from activities.clients.kube.watches import Watches
+from activities.clients.spans import request_span
 from workflows.api.kinds import Kind
 from workflows.reconcile import naming
 
@@ -290,16 +291,8 @@ class Cluster:
             path += f"?{urlencode(query)}"
         headers = {"Accept": accept, "Content-Type": content_type or "application/json"}
         request = Request(method, kind, path, context, headers, _yaml(body) if content_type == _APPLY else body)
-        with _span(f"{method} {kind.plural}", attributes) as span:
+        with request_span(_tracer, f"{method} {kind.plural}", attributes) as span:
             return await self.connection.call(request, span)
-
-
-def _span(name: str, attributes: Mapping[str, str]) -> AbstractContextManager[trace.Span]:
-    """Starts a request's span, unless the current span is not recorded because no collector is configured."""
-    parent = trace.get_current_span()
-    if parent.get_span_context().is_valid and not parent.is_recording():
-        return nullcontext(parent)
-    return _tracer.start_as_current_span(name, attributes=attributes)
 
 
 def _yaml(body: Object | None) -> bytes:

@@ -29,7 +29,8 @@ from activities.clients.keyfile import nameless
 from activities.clients.metrics import openbao_request
 from activities.clients.openbao import database_errors
 from activities.clients.openbao.consistency import read_own_writes
-from workflows.api.openbao import ONBOARDING, Bao, creds_path
+from activities.clients.spans import request_span
+from workflows.api.openbao import LOGIN_OPTIONS, ONBOARDING, Bao, creds_path
 
 ROLE = "c5c3-operator"
 _CONNECT_SECONDS = 5.0
@@ -44,11 +45,12 @@ _BOOTSTRAP = (
 
 _NO_REVIEW = (
     "Every login also fails while the API server does not review tokens for OpenBao, for example after its reviewer's"
-    " token has expired (c5c3-orders openbao setup-auth --reviewer-token-file). "
+    " token has expired. Renew that with `c5c3-orders openbao setup-auth --kubernetes-host URL --kubernetes-ca FILE"
+    f" --reviewer-token-file FILE {LOGIN_OPTIONS}`. "
 )
 _OLD_POLICY = (
     "Policy c5c3-operator in OpenBao does not let the product check a schema's owner on the MariaDB: run"
-    " `c5c3-orders openbao setup-policies` once more. "
+    f" `c5c3-orders openbao setup-policies {LOGIN_OPTIONS}` once more. "
 )
 
 _STALE_STANDBY = (
@@ -117,7 +119,7 @@ class OpenBaoConnection:
         """
         name = f"{method} {path.split('/')[0]}"
         with (
-            _tracer.start_as_current_span(name, attributes={"openbao.path": path}) as span,
+            request_span(_tracer, name, {"openbao.path": path}) as span,
             openbao_request(method) as answered,
         ):
             try:
@@ -130,6 +132,9 @@ class OpenBaoConnection:
                 raise OpenBaoError(self._redacted(text), untrusted=_untrusted(cause)) from None
             span.set_attribute("http.response.status_code", status)
             answered(status)
+            return self._result(method, path, status, data, absent=absent)
+
+    def _result(self, method: str, path: str, status: int, data: bytes, *, absent: bool) -> Body | None:
         if 200 <= status < 300:
             return _parsed(data) or {}
         text = self._redacted(_error_text(data))

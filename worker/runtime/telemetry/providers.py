@@ -37,6 +37,7 @@ from temporalio.runtime import (
 
 from worker.runtime.release import version
 from worker.runtime.telemetry.core_metrics import CoreMetrics
+from worker.runtime.telemetry.tracing import OrderAttribute
 from worker.settings import ConnectionSettings
 
 _REPEAT_SECONDS = 60.0
@@ -106,6 +107,7 @@ def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProv
     """
     sampler = ALWAYS_ON if otlp_endpoint else ALWAYS_OFF
     provider = TracerProvider(sampler, resource, shutdown_on_exit=False)
+    provider.add_span_processor(OrderAttribute())
     if otlp_endpoint:
         from worker.runtime.telemetry.spans import Spans  # the exporter is slow to import
 

@@ -13,6 +13,7 @@ from typing import Any
 
 from opentelemetry import trace
 from opentelemetry.context import Context
+from opentelemetry.sdk.trace import Span, SpanProcessor
 from opentelemetry.trace import Link, SpanKind, Status, StatusCode
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from temporalio import activity, client, worker
@@ -22,6 +23,9 @@ from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from worker.runtime.telemetry.tracing_workflow import HEADER, WorkflowTracing
 from workflows.reconcile.order import OrderRef
+
+ORDER = "c5c3.order"
+"""The attribute by which all spans of an order are found. Its value is the workflow id."""
 
 _SAME_RECONCILIATION = timedelta(seconds=60)
 _propagator = TraceContextTextMapPropagator()
@@ -39,6 +43,14 @@ class Tracing(client.Interceptor, worker.Interceptor):
 
     def workflow_interceptor_class(self, input: worker.WorkflowInterceptorClassInput) -> type[WorkflowTracing]:
         return WorkflowTracing
+
+
+class OrderAttribute(SpanProcessor):
+    """Names the order in each span that begins within one of its steps."""
+
+    def on_start(self, span: Span, parent_context: Context | None = None) -> None:
+        if activity.in_activity() and (workflow_id := activity.info().workflow_id):
+            span.set_attribute(ORDER, workflow_id)
 
 
 class _Client(client.OutboundInterceptor):

@@ -1,0 +1,36 @@
+"""The span of a request to an API server or to OpenBao."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+from opentelemetry import trace
+
+from activities.clients.errors import ClusterError, OpenBaoError
+from workflows.api.openbao import TAKEN
+
+
+@contextmanager
+def request_span(tracer: trace.Tracer, name: str, attributes: Mapping[str, str]) -> Iterator[trace.Span]:
+    """Adds a request to the current trace. A request without one, such as a Lease's renewal, is not recorded."""
+    if not trace.get_current_span().is_recording():
+        yield trace.INVALID_SPAN
+        return
+    with tracer.start_as_current_span(
+        name, attributes=attributes, record_exception=False, set_status_on_exception=False
+    ) as span:
+        try:
+            yield span
+        except Exception as error:
+            if not _is_an_answer(error):
+                span.record_exception(error)
+                span.set_status(trace.StatusCode.ERROR, f"{type(error).__name__}: {error}")
+            raise
+
+
+def _is_an_answer(error: Exception) -> bool:
+    """True if an object is absent or has changed, or a name is taken. A step that cannot go on has its own error."""
+    if isinstance(error, ClusterError):
+        return error.status in (404, 409)
+    return isinstance(error, OpenBaoError) and error.sql == TAKEN

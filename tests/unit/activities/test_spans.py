@@ -1,0 +1,61 @@
+"""Which requests get a span, and which spans are errors."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+
+import pytest
+from aiohttp import web
+from opentelemetry import trace
+from temporalio.testing import ActivityEnvironment
+
+from activities.clients.errors import Failure
+from activities.clients.openbao.sessions import OpenBao
+from tests.support.fakes import scripted_apiserver, scripted_openbao
+from tests.support.fakes.scripted_openbao import NAME, ROLE
+from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.api.openbao import TAKEN
+
+
+async def spans_of_a_step(told, request):
+    async def step():
+        with trace.get_tracer("test").start_as_current_span("step"), suppress(Failure):
+            await request()
+
+    environment = ActivityEnvironment()
+    await environment.run(step)
+    spans = told.exporter.get_finished_spans()
+    assert {span.attributes["c5c3.order"] for span in spans} == {environment.info.workflow_id}
+    return {span.name: span for span in spans}
+
+
+@pytest.mark.parametrize(("status", "is_ok"), [(404, True), (409, True), (403, False), (500, False)])
+async def test_absent_or_changed_object_is_no_error(told, status, is_ok):
+    async with scripted_apiserver.serving() as (server, cluster):
+        server.lists.append(web.json_response({"kind": "Status", "code": status}, status=status))
+        spans = await spans_of_a_step(told, lambda: cluster.list(KEYSTONE_PROJECT))
+    request = spans["GET keystoneprojects"]
+    assert (request.attributes["http.response.status_code"], request.status.is_ok) == (status, is_ok)
+
+
+async def test_request_outside_a_step_starts_no_trace(told):
+    async with scripted_apiserver.serving() as (_, cluster):
+        await cluster.list(KEYSTONE_PROJECT)
+    assert not told.exporter.get_finished_spans()
+
+
+@pytest.mark.parametrize(
+    ("status", "text", "is_ok"),
+    [(404, "", True), (500, f"Error {TAKEN}: taken", True), (500, "Error 1045: denied", False), (503, "sealed", False)],
+)
+async def test_only_a_failure_of_openbao_is_an_error(told, tmp_path, status, text, is_ok):
+    async def read_role():
+        async with OpenBao(tmp_path / "token").session(server.bao, server.pair, time.monotonic() + 60) as session:
+            await session.read_role(NAME)
+
+    (tmp_path / "token").write_text("a.b.c")
+    with scripted_openbao.serving(tmp_path) as server:
+        server.says(f"GET {ROLE}", status, {"errors": [text]})
+        spans = await spans_of_a_step(told, read_role)
+    assert spans["GET database"].status.is_ok == is_ok
