@@ -145,7 +145,7 @@ REST = (
             "e2e/outages/test_replicated_mariadb.py",
             "e2e/tools/test_placement.py",
             *_files("e2e/outages", "upgrade", "chart", "restore", "revoke", "prometheus", "taking_access"),
-            *_files("e2e/outages", "passing_lockout", "snapshot"),
+            *_files("e2e/outages", "passing_lockout", "snapshot", "traces"),
             *_ONE_OUTAGE_OF_EACH_SYSTEM,
             *_USING_RARE_RIGHTS,
             "e2e/tenants/test_sharing.py::test_project_stays_for_an_order_of_another_plane",
@@ -205,6 +205,7 @@ PROVE = (
         ),
         processes=5,
     ),
+    Phase("clustered", ("prove/clustered/test_nodes.py", "prove/clustered")),
 )
 
 TIERS = {"check": CHECK, "quick": QUICK, "rest": REST, "all": (*QUICK, *REST), "prove": PROVE}

@@ -5,6 +5,8 @@
   down [--forget]       end it; --forget deletes its data, keys and logs
   status                what runs, where, since when
   logs PART [-f]        the part's log
+  kill PART             ends one part as a crash would
+  start PART            starts it again
   env                   shell exports: eval "$(python -m deploy.local env)"
   switchover [--lag S]  gives the plane's MariaDB another primary; its Service follows S seconds later
 
@@ -63,6 +65,11 @@ async def _status(instance: str) -> int:
     return 0 if all(part.state in ("up", "-") for part in parts) else 1
 
 
+async def _start(instance: str, part: str) -> None:
+    with shown() as progress:
+        await stack.start_part(stack.existing(instance), part, progress)
+
+
 async def _down(instance: str, forget: bool) -> None:
     with shown() as progress:
         await stack.down(instance, forget, progress)
@@ -98,7 +105,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m deploy.local", description=__doc__, formatter_class=argparse.RawTextHelpFormatter
     )
-    commands = parser.add_subparsers(dest="command", required=True, metavar="up|down|status|logs|env|switchover")
+    commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
     common = argparse.ArgumentParser(add_help=False)
     common.add_argument("--instance", default=stack.DEFAULT, metavar="NAME")
     up = commands.add_parser("up", parents=[common])
@@ -110,6 +117,8 @@ def main() -> int:
     logs = commands.add_parser("logs", parents=[common])
     logs.add_argument("part")
     logs.add_argument("-f", "--follow", action="store_true")
+    for name in ("kill", "start"):
+        commands.add_parser(name, parents=[common]).add_argument("part")
     commands.add_parser("env", parents=[common])
     switchover = commands.add_parser("switchover", parents=[common])
     switchover.add_argument("--lag", type=float, default=0, metavar="SECONDS")
@@ -121,6 +130,10 @@ def main() -> int:
             asyncio.run(_down(args.instance, args.forget))
         elif args.command == "status":
             return asyncio.run(_status(args.instance))
+        elif args.command == "kill":
+            asyncio.run(stack.kill_part(stack.existing(args.instance), args.part))
+        elif args.command == "start":
+            asyncio.run(_start(args.instance, args.part))
         elif args.command == "env":
             _env(args.instance)
         elif args.command == "switchover":

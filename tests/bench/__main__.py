@@ -56,13 +56,13 @@ LIMITS = {
 }
 
 
-async def _up(kind: str, instance: str) -> Stack:
+async def up(kind: str, instance: str) -> Stack:
     return await stack.up(instance, [*PARTS, *(["stores", "standin-roleassignment"] if kind != "project" else [])])
 
 
 async def measure_against(commit: str, kind: str, instance: str, sizes: list[int], turns: int) -> str:
     """The table that compares the checkout with the commit."""
-    here = await _up(kind, instance)
+    here = await up(kind, instance)
     async with DESKS[kind](here) as desk:
         theirs, ours = await against.compare(Bench(here, desk, await history.connect(here)), commit, sizes, turns)
     return printed(against.rows(theirs, ours), columns=(commit, "checkout"))
@@ -71,7 +71,7 @@ async def measure_against(commit: str, kind: str, instance: str, sizes: list[int
 async def measure(
     kind: str, instance: str, runs: int, batches: list[int], rounds: int, *, plain: bool
 ) -> dict[str, Any]:
-    here = await _up(kind, instance)
+    here = await up(kind, instance)
     load = os.getloadavg()
     async with DESKS[kind](here, plain=plain) as desk:
         bench = Bench(here, desk, await history.connect(here))

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from deploy.local import kube
 from deploy.local.parts import mariadb, openbao, planes, rabbitmq
+from deploy.local.topology import port_of_plane
 from tests.chaos.bundles import Bundle, State
 from tests.chaos.clients import Clients
 from tests.chaos.people import Foreign
@@ -112,7 +113,8 @@ async def _places(stage: Stage) -> Places:
         ]
     ]
     for place, query in (("schemas", "SHOW DATABASES"), ("SQL privileges", "SELECT Db FROM mysql.db")):
-        places[place] = [{"name": row[0]} for row in await asyncio.to_thread(mariadb.execute, here, (query, ()))]
+        rows = await asyncio.to_thread(mariadb.execute, here, (query, ()), port=port_of_plane(here))
+        places[place] = [{"name": row[0]} for row in rows]
     for place, path in (("vhosts", "/vhosts"), ("broker users", "/users")):
         places[place] = await rabbitmq.request(here, "GET", path) if HAS_BROKER else []
     for place, path in (("OpenBao roles", "database/mariadb/roles/"), ("backups", "kv-v2/metadata/openstack/")):

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from deploy.local.parts import openbao
+from deploy.local.topology import of_plane
 from tests.support.stack.databases import Database, Estate
 from tests.support.stack.entries import Entry, endpoints
 from tests.support.stack.services import Service, account, catalog
@@ -67,7 +68,7 @@ class Bundle:
 
 def bundles(stage: Stage, stem: str) -> list[Bundle]:
     """Each sort on each cluster where it lives, once more as a contested one, and two lasting tenants."""
-    ground = Estate(stage, CP.namespace, openbao.connection(stage.stack).client())
+    ground = Estate(stage, CP.namespace, openbao.connection(stage.stack).client(), topology=of_plane(stage.stack))
 
     def orders(sort: str, name: str, cluster: str, number: int) -> list[Placed]:
         place = (name, "team-a", cluster, CP)

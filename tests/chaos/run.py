@@ -37,7 +37,10 @@ class Result:
 class Run:
     """`say` receives a line for each fault."""
 
-    def __init__(self, stage: Stage, seed: int, say: Callable[[str], None] = print) -> None:
+    def __init__(
+        self, stage: Stage, seed: int, say: Callable[[str], None] = print, *, searches_for_leaks: bool = True
+    ) -> None:
+        self._searches_for_leaks = searches_for_leaks
         self.stage, self._say = stage, say
         self.bundles = bundles(stage, f"chaos{secrets.token_hex(2)}")
         self.people, self.clients = People(stage, self.bundles, seed), Clients(stage, self.bundles)
@@ -116,8 +119,9 @@ class Run:
             if not found or time.monotonic() > end:
                 break
             await asyncio.sleep(GRACE_SECONDS)
-        places, values = await leaks.readable(self.stage), await leaks.secret_values(self.stage)
-        found += [Violation("leaked", text) for text in leaks.leaks(places, values)]
+        if self._searches_for_leaks:
+            places, values = await leaks.readable(self.stage), await leaks.secret_values(self.stage)
+            found += [Violation("leaked", text) for text in leaks.leaks(places, values)]
         return found + await self._products_audit()
 
     async def _products_audit(self) -> list[Violation]:

@@ -42,6 +42,10 @@ async def unreadable_registration(real_stack):
 async def test_every_kind_is_served_and_removed_and_no_secret_appears_in_any_output(
     real_stack, unreadable_registration
 ):
+    await serve_and_remove_every_kind(real_stack)
+
+
+async def serve_and_remove_every_kind(real_stack):
     ids = await keystone_ids(real_stack)
     async with orders_of_every_kind(real_stack) as orders:
         logins = [(order, await delivered_to(order)) for order in orders if kind_of(order) in DELIVERING]

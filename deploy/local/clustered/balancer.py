@@ -1,7 +1,7 @@
 """HAProxy in the place of a Kubernetes Service.
 
 As with a Service, a lost node still gets new connections until two probes have failed. A failed connection is not tried
-on another node, and open connections stay with a node that does not answer.
+on another node, and by default open connections stay with a node that does not answer.
 """
 
 from __future__ import annotations
@@ -11,6 +11,9 @@ from collections.abc import Mapping, Sequence
 from deploy.local.files import write_secret
 from deploy.local.part import Part, Process, Stack
 from deploy.local.provide.packaged import HAPROXY
+
+CLOSE_CONNECTIONS = "on-marked-down shutdown-sessions"
+"""For the servers of K-ORC and the topology operator. Their requests have no time limit, and would wait for ever."""
 
 _DEFAULTS = """global
   maxconn 2000

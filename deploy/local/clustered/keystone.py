@@ -5,7 +5,7 @@ from __future__ import annotations
 import getpass
 
 from deploy.local import ports
-from deploy.local.clustered.balancer import Balancer
+from deploy.local.clustered.balancer import CLOSE_CONNECTIONS, Balancer
 from deploy.local.part import Part, Process, Stack
 from deploy.local.parts import keystone
 from deploy.local.provide.packaged import MEMCACHED
@@ -16,6 +16,7 @@ _SECTIONS = """[cache]
 enabled = true
 backend = dogpile.cache.pymemcache
 memcache_servers = 127.0.0.1:{port}
+hashclient_dead_timeout = 5
 
 [security_compliance]
 lockout_failure_attempts = 5
@@ -54,7 +55,7 @@ class Service(Balancer):
     probe_path = "/v3"
 
     def probe_options(self, stack: Stack, node: str) -> str:
-        return "check-ssl ca-file tls/keystone-ca.crt"
+        return f"check-ssl ca-file tls/keystone-ca.crt {CLOSE_CONNECTIONS}"
 
 
 PARTS = (Memcached(), *map(Node, NODES), Service(keystone.Keystone(), NODES))

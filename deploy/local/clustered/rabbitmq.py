@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 
-from deploy.local.clustered.balancer import Balancer
+from deploy.local.clustered.balancer import CLOSE_CONNECTIONS, Balancer
 from deploy.local.files import write_secret
 from deploy.local.part import Stack
 from deploy.local.parts import rabbitmq
@@ -35,7 +35,7 @@ class Service(Balancer):
     suffixes = ("", "-management")
 
     def probe_options(self, stack: Stack, node: str) -> str:
-        return f"port {stack.ports[f'{node}-management']}"
+        return f"port {stack.ports[f'{node}-management']} {CLOSE_CONNECTIONS}"
 
 
 PARTS = (*map(Node, NODES), Service(rabbitmq.RabbitMQ(), NODES))

@@ -64,10 +64,11 @@ class Schema(Part):
 
 
 class Node(Part):
-    needs = (Schema.name,)
+    """The second starts after the first, because only one can initialise the cluster's record."""
 
     def __init__(self, name: str) -> None:
         self.name = name
+        self.needs = (Schema.name,) if name == NODES[0] else NODES[:1]
         services = [name + suffix for suffix in _SERVICES.values()]
         self.port_names = (*services, *(f"{port}-ring" for port in services), f"{name}-http", f"{name}-metrics")
 

@@ -61,3 +61,11 @@ def test_port_ranges_stay_below_the_ephemeral_ports() -> None:
     assert len(every) == len(set(every))
     assert min(every) >= ports.FIRST
     assert max(every) + ports.SIZE <= 32768
+
+
+def test_instance_with_more_names_than_a_block_gets_a_second_block_of_its_own(tmp_path):
+    first = ports.choose(tmp_path / "a", ["x"])
+    names = [str(number) for number in range(ports.SIZE + 1)]
+    grown, other = (ports.choose(tmp_path / instance, names) for instance in "ab")
+    assert grown["x"] == first["x"]
+    assert len({*grown.values(), *other.values()}) == 2 * len(names) + 1
