@@ -88,6 +88,7 @@ def main() -> None:
 
     # With the marks, `make down` ends the command too.
     env = {name: os.environ[name] for name in (FOLDER_MARK, PART_MARK, START_MARK) if name in os.environ}
+    env["SPT_NOENV"] = "1"  # or gunicorn overwrites the marks with its title
     env["PATH"] = os.pathsep.join([f"{args.image}/bin", os.defpath])
     try:
         pod = _read_pod(args.file)

@@ -16,6 +16,7 @@ from worker.cli.manifests import printing
 TEAM = "new team books --plane my-cloud/mine"
 WITHOUT_URL = "new service glance --type image --plane my-cloud/mine"
 SERVICE = f"{WITHOUT_URL} --url https://image.example.com"
+HEAT = "new service heat -n books --type orchestration --plane my-cloud/mine --url https://heat.example.com"
 (PLANES,) = load(ROOT / "deploy/crds/upstream/controlplanes.yaml")
 
 
@@ -152,9 +153,32 @@ def test_sample_is_the_output_of_the_command_in_its_comment_and_of_the_demonstra
 def test_service_without_database_and_vhost_has_one_order_and_reads_only_its_secret():
     assert list(printed(f"{SERVICE} --with-namespace")[0]) == ["Namespace/glance", "KeystoneService/glance"]
     variables, mounts = printed_pod(SERVICE)
-    assert {name.partition("__")[0] for name in variables} == {"OS_KEYSTONE_AUTHTOKEN"}
+    assert {name.partition("__")[0] for name in variables} == {"OS_KEYSTONE_AUTHTOKEN", "OS_PASTE_DEPLOY"}
     assert variables["OS_KEYSTONE_AUTHTOKEN__CAFILE"]["optional"] is True
     assert mounts == {"/etc/credentials/glance": "glance-credentials"}
+
+
+def options_of(section, variables):
+    return {name.removeprefix(f"OS_{section}__") for name in variables if name.startswith(f"OS_{section}__")}
+
+
+def test_heat_with_a_password_is_a_trustee_without_a_project():
+    words = f"{HEAT} --credential-type password"
+    objects, warnings = printed(words)
+    assert (objects["KeystoneService/heat"]["spec"]["account"]["credentialType"], warnings) == ("Password", "")
+    variables, _ = printed_pod(words)
+    login = {"AUTH_TYPE", "AUTH_URL", "USERNAME", "PASSWORD", "USER_DOMAIN_NAME"}
+    assert options_of("TRUSTEE", variables) == login
+    assert options_of("KEYSTONE_AUTHTOKEN", variables) > login | {"PROJECT_NAME", "PROJECT_DOMAIN_NAME"}
+    assert "APPLICATION_CREDENTIAL" not in str(variables)
+
+
+@pytest.mark.parametrize("option", ["", "--env"])
+def test_heat_without_a_password_gets_a_warning_and_no_key_that_its_secret_lacks(option):
+    result = CliRunner().invoke(main, f"{HEAT} {option}")
+    assert result.exit_code == 0
+    assert "--credential-type Password" in result.stderr
+    assert "OS_PASSWORD" not in result.stdout
 
 
 def test_database_and_vhost_default_to_the_services_plane_and_the_usual_section():

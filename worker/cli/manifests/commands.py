@@ -11,6 +11,7 @@ import click
 from click import Argument, Option
 
 from worker.cli import arguments, verbs
+from worker.cli.errors import complain
 
 _LONGEST_PROJECT_NAME = 64
 """Keystone's limit, which also holds for the name of a domain."""
@@ -237,6 +238,14 @@ def _team(
         ),
         Option(["--url"], type=_endpoint_url, required=True, multiple=True, metavar="URL", help="Its public endpoint."),
         *_PLANE_AND_NAMESPACE,
+        Option(
+            ["--credential-type"],
+            type=click.Choice(["ApplicationCredential", "Password"], case_sensitive=False),
+            default="ApplicationCredential",
+            metavar="ApplicationCredential|Password",
+            help="Its login. Heat needs a password, which has no grace period after a rotation."
+            " Default: ApplicationCredential.",
+        ),
         Option(["--database", "has_database"], is_flag=True, help="Order the database NAME-db too."),
         Option(["--vhost", "has_vhost"], is_flag=True, help="Order the RabbitMQ vhost NAME-bus too."),
         Option(
@@ -259,8 +268,8 @@ def _team(
 def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: str | None, **given: Any) -> None:
     """Print an OpenStack service's orders, or its container's env.
 
-    The service gets an entry in the catalog, and an application credential with the role `service`. Its database and
-    vhost are retained when their orders are deleted. Nothing is written.
+    The service gets an entry in the catalog, and an account with the role `service`. Its database and vhost are
+    retained when their orders are deleted. Nothing is written.
 
     Run the same command again with --env, and paste the output into your pod's spec.
 
@@ -278,6 +287,11 @@ def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: 
     from worker.cli.manifests import pod, printing, service
 
     described = service.Service(**given)
+    if pod.lacks_password(described):
+        complain(
+            f"warning: a service of the type {described.service_type} uses trusts, which an application credential"
+            " cannot do. Add --credential-type Password, or its stacks will never scale"
+        )
     if env:
         text = printing.as_yaml([pod.spec(described)])
     else:

@@ -26,9 +26,14 @@ class Service:
     url: str
     plane: tuple[str, str]
     infrastructure_plane: tuple[str, str]
+    credential_type: str
     has_database: bool
     has_vhost: bool
     mount_path: PurePosixPath
+
+    @property
+    def has_password(self) -> bool:
+        return self.credential_type == "Password"
 
     @property
     def database_order(self) -> str:
@@ -55,8 +60,7 @@ def _registration(service: Service) -> Object:
             "project": {"name": f"service-{service.name}", "create": True},
             # Keystone lets this role validate the tokens of other users.
             "roles": ["service"],
-            # A replaced password ends at once, and the service would answer 503 until its restart.
-            "credentialType": "ApplicationCredential",
+            "credentialType": service.credential_type,
         },
         "secret": {"formats": [ENV], "caFile": str(service.mount_path / service.name / "cacert")},
     }
