@@ -126,6 +126,8 @@ audit:
   resync: true
   # Roles that may be granted without an order, such as CloudKitty's rating.
   acceptedRoles: []
+  # The names or ids of users who may be given trusts, such as Heat's.
+  acceptedTrustees: []
   # For the NetworkPolicy.
   keystonePorts: [443, 5000]
   resources:

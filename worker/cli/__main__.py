@@ -217,6 +217,12 @@ _FOR_PLATFORM_TEAMS = (
                 metavar="NAME",
                 help="A role that may be granted without an order, such as rating. Repeatable.",
             ),
+            Option(
+                ["--accept-trustee", "accepted_trustees"],
+                multiple=True,
+                metavar="USER",
+                help="The name or id of a user who may be given trusts, such as heat. Repeatable.",
+            ),
             output(),
         ],
     ),

@@ -62,6 +62,9 @@ spec:
                 {{- range .Values.audit.acceptedRoles }}
                 - {{ printf "--accept-role=%s" . | quote }}
                 {{- end }}
+                {{- range .Values.audit.acceptedTrustees }}
+                - {{ printf "--accept-trustee=%s" . | quote }}
+                {{- end }}
               env:
                 {{- include "c5c3.variable" (list "C5C3_CLUSTERS_NAMESPACE" .Values.clustersNamespace.name) | nindent 16 }}
                 {{- include "c5c3.variable" (list "TMPDIR" "/dev/shm") | nindent 16 }}

@@ -6,7 +6,7 @@
 {{- range $root.Files.Get $path | splitList "\n---\n" }}
 {{- $one := fromYaml . }}
 {{- $_ := set $one.metadata "labels" (include "c5c3.labels" $root | fromYaml) }}
-{{- $_ := set $one.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
+{{- $_ := set $one.metadata "annotations" (dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false") }}
 ---
 {{ toYaml $one }}
 {{- end }}

@@ -4,7 +4,7 @@
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $one := include "access.file" (dict "root" $root "path" $path) | fromYaml }}
 {{- $_ := set $one.metadata "labels" (include "access.labels" $root | fromYaml) }}
-{{- $_ := set $one.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
+{{- $_ := set $one.metadata "annotations" (dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false") }}
 ---
 {{ toYaml $one }}
 {{- else }}

@@ -11,6 +11,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from worker.cli.audit import audit, openbao
 from worker.cli.audit.finding import Audited, Problem
+from worker.cli.audit.keystone import Accepted
 from worker.cli.keystone import config, login
 from worker.cli.reach import Reach, settings
 from workflows.api.kinds import SECRET_STORE
@@ -51,7 +52,9 @@ class AuditedTenant(Tenants):
             body = {"metadata": {"namespace": namespace, "name": TENANT_STORE}, "spec": spec}
             await self.admin.apply(SECRET_STORE, body, force=True)
 
-    async def audit(self, *, resync: bool = False, accepted: tuple[str, ...] = ()) -> Audited:
+    async def audit(
+        self, *, resync: bool = False, accepted: tuple[str, ...] = (), trustees: tuple[str, ...] = ()
+    ) -> Audited:
         reach = Reach(with_planes(()), settings(shared_service_types=self.shared_types), None, None)
         reach._clusters = self.world.clusters
 
@@ -63,7 +66,7 @@ class AuditedTenant(Tenants):
             mock.patch.object(login, "connect", return_value=(self.api, None)),
             mock.patch.object(openbao, "client", return_value=bao),
         ):
-            return await audit.audited(reach, None, None, with_resync=resync, accepted_roles=accepted)
+            return await audit.audited(reach, None, None, with_resync=resync, accepted=Accepted(accepted, trustees))
 
     async def problems(self) -> list[tuple[Problem, str]]:
         """The findings of a complete audit, with their orders."""

@@ -349,6 +349,8 @@ def test_crds_namespaces_and_admission_policies_are_marked_to_survive_a_helm_uni
         assert len(kept) >= 4
         for one in kept:
             assert one["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
+            if one["kind"] == "CustomResourceDefinition":
+                assert "Prune=false" in one["metadata"]["annotations"]["argocd.argoproj.io/sync-options"]
 
 
 def test_rights_on_a_target_cluster_are_bound_where_orders_are_served(helm: Helm) -> None:
@@ -387,8 +389,8 @@ def test_audit_cronjob_has_its_own_service_account_if_the_chart_creates_rbac(hel
 
     assert job({}) == (["audit", "--resync"], "c5c3-orders-audit", {"get", "list", "update"})
     assert job({"rbac": {"create": False}}) == (["audit", "--resync"], "c5c3-operator", set())
-    tolerant = {"audit": {"resync": False, "acceptedRoles": ["rating", "a: b"]}}
-    assert job(tolerant)[0] == ["audit", "--accept-role=rating", "--accept-role=a: b"]
+    tolerant = {"audit": {"resync": False, "acceptedRoles": ["rating", "a: b"], "acceptedTrustees": ["heat"]}}
+    assert job(tolerant)[0] == ["audit", "--accept-role=rating", "--accept-role=a: b", "--accept-trustee=heat"]
     assert job({"audit": {"resync": None, "acceptedRoles": None}})[0] == ["audit", "--resync"]
 
 

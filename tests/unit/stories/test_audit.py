@@ -158,6 +158,25 @@ async def test_groups_trusts_and_other_logins_of_ordered_users_are_reported(stor
 
 
 @story_test
+async def test_trustee_is_accepted_by_its_id_or_by_a_name_that_no_other_user_has(story):
+    async def reported(*trustees):
+        found = await story.audit(trustees=trustees)
+        return sorted(each.remedy.split()[-1] for each in found.findings), len(found.skipped)
+
+    heat = story.keystone.add("User", "heat")
+    named_like_its_id = story.keystone.add("User", heat)
+    story.api.trusts = [
+        {"id": "stack", "trustor_user_id": user_of(story), "trustee_user_id": heat},
+        {"id": "other", "trustor_user_id": user_of(story), "trustee_user_id": named_like_its_id},
+    ]
+    assert any(f"--accept-trustee {heat}" in each.text for each in (await story.audit()).findings)
+    assert await reported("Heat") == await reported(heat) == (["other"], 0)
+    assert await reported("haet") == (["other", "stack"], 1)
+    story.keystone.add("User", "heat", domainID="another")
+    assert await reported("heat") == (["other", "stack"], 1)
+
+
+@story_test
 async def test_accepted_role_may_be_granted_without_an_order_and_other_roles_may_not(story):
     project = story.keystone.id_of("Project", "one-project")
     rating = story.keystone.add("Role", "rating")

@@ -218,8 +218,14 @@ def _unordered_logins(
                 url = f"{state.url}/users/{id_}/application_credentials/{row['id']}"
                 yield owned.finding(Problem.UNORDERED, text, login.curl("DELETE", url))
         for row in state.trusts.get(id_, ()):
-            text = f"{named} has given the trust {row['id']} to user {state.name('user', row['trustee_user_id'])!r}"
-            yield owned.finding(Problem.UNORDERED, text, f"openstack trust delete {row['id']}")
+            trustee = row["trustee_user_id"]
+            if trustee not in state.trustees:
+                text = (
+                    f"{named} has given the trust {row['id']} to user {state.name('user', trustee)!r}. Do not delete"
+                    " the trust of a Heat stack or a Magnum cluster, which breaks without it: run the audit with"
+                    f" --accept-trustee {trustee} instead"
+                )
+                yield owned.finding(Problem.UNORDERED, text, f"openstack trust delete {row['id']}")
         for type_, credential in state.keys.get(id_, ()):
             text = f"{named} has the {type_.upper()} credential {credential}"
             yield owned.finding(Problem.UNORDERED, text, f"openstack credential delete {credential}")

@@ -17,6 +17,7 @@ from worker.cli import show
 from worker.cli.audit import compare, imports, keystone, openbao, resync
 from worker.cli.audit.finding import Audited, AuditFinding, Compared, Problem
 from worker.cli.audit.inventory import Inventory, labelled_as, read_inventory
+from worker.cli.audit.keystone import Accepted
 from worker.cli.doctor import leftovers
 from worker.cli.doctor.check import CheckState
 from worker.cli.errors import NotDone, complain
@@ -45,9 +46,11 @@ async def run(
     os_cloud: str | None,
     with_resync: bool,
     accepted_roles: Sequence[str] = (),
+    accepted_trustees: Sequence[str] = (),
     output: str,
 ) -> int:
-    result = await audited(reach, plane, os_cloud, with_resync=with_resync, accepted_roles=accepted_roles)
+    accepted = Accepted(accepted_roles, accepted_trustees)
+    result = await audited(reach, plane, os_cloud, with_resync=with_resync, accepted=accepted)
     if output in show.DATA:
         show.data(result, output)
     else:
@@ -61,18 +64,17 @@ async def audited(
     os_cloud: str | None,
     *,
     with_resync: bool = False,
-    accepted_roles: Sequence[str] = (),
+    accepted: Accepted | None = None,
 ) -> Audited:
     """Compares Keystone and OpenBao with the orders, and returns the differences.
 
-    plane           NAME or NAMESPACE/NAME, and None for all
-    os_cloud        an admin's cloud in clouds.yaml, and None for each plane's own login
-    accepted_roles  the names of the roles that may be granted without an order
+    plane     NAME or NAMESPACE/NAME, and None for all
+    os_cloud  an admin's cloud in clouds.yaml, and None for each plane's own login
     """
     cloud = config.load(os_cloud) if os_cloud else None
     clusters = await reach.clusters()
     registry = Registry(*(workflow for workflow in reach.registry.workflows if workflow.kind.removal))
-    audit = _Audit(clusters, registry, plane, cloud, reach.settings.shared_types, accepted_roles)
+    audit = _Audit(clusters, registry, plane, cloud, reach.settings.shared_types, accepted or Accepted())
     try:
         inventory, results = await audit.run()
     except NotDone:
@@ -113,7 +115,7 @@ class _Audit:
     plane: str | None
     cloud: AdminCloud | None
     shared_types: Collection[str]
-    accepted_roles: Collection[str]
+    accepted: Accepted
 
     async def run(self) -> tuple[Inventory, Results]:
         """Compares once, and repeats the comparisons that had findings. Returns the latest inventory and the results.
@@ -182,7 +184,7 @@ class _Audit:
     async def _in_keystone(
         self, plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None
     ) -> Compared:
-        wanted = compare.wanted(plane, inventory, suspects, self.accepted_roles)
+        wanted = compare.wanted(plane, inventory, suspects, self.accepted)
         if self.cloud is None and gates.admin_credential(plane):
             if any(wanted.ids.values()):
                 raise NotDone("Keystone was not read, because the plane's login does not work: log in with --os-cloud")

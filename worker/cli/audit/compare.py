@@ -14,7 +14,7 @@ from os_service_types import ServiceTypes
 from worker.cli.audit import access, imports
 from worker.cli.audit.finding import AuditFinding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
-from worker.cli.audit.keystone import NOUNS, KeystoneState, ToRead
+from worker.cli.audit.keystone import NOUNS, Accepted, KeystoneState, ToRead
 from worker.cli.keystone.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
@@ -54,9 +54,7 @@ def resources(children: Sequence[Owned]) -> Resources:
     return by_noun
 
 
-def wanted(
-    plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None, accepted_roles: Collection[str]
-) -> ToRead:
+def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None, accepted: Accepted) -> ToRead:
     """Returns what has to be read from the plane's Keystone.
 
     suspects  in the second pass, the workflow ids with a finding. Only their users' groups and credentials are read
@@ -75,7 +73,7 @@ def wanted(
         named={(noun, owned.child.status.id) for noun, owned in imports.by_name(children)},
         grants=access.ordered_grants(inventory.children),
         users=users,
-        accepted_roles=accepted_roles,
+        accepted=accepted,
     )
 
 

@@ -27,6 +27,13 @@ _SECONDS = 120
 """For one request. All role assignments come in one response."""
 
 
+class Accepted(NamedTuple):
+    """The access that needs no order: roles by their names, and trusts by the names or ids of their trustees."""
+
+    roles: Collection[str] = ()
+    trustees: Collection[str] = ()
+
+
 class Grant(NamedTuple):
     """A role assignment.
 
@@ -58,7 +65,7 @@ class ToRead:
     named           the nouns and ids of the roles, groups and domains that orders have found by name
     grants          the role assignments that orders have asked for
     users           the ids of the users whose groups and credentials are read
-    accepted_roles  the names of the roles that may be granted without an order
+    accepted        the access that needs no order
     """
 
     ids: Mapping[str, Collection[str]]
@@ -66,7 +73,7 @@ class ToRead:
     named: Collection[tuple[str, str]]
     grants: Collection[Grant]
     users: Collection[str]
-    accepted_roles: Collection[str]
+    accepted: Accepted
 
 
 @dataclass
@@ -77,6 +84,7 @@ class KeystoneState:
     rows         by noun and id. Every ordered resource that exists is among them, even if a list was cut
     grants       all role assignments
     accepted     the ids of the roles that may be granted without an order
+    trustees     the ids of the users who may be given trusts
     names        by noun and id, for whatever the comparison needs beyond `rows`; None if it is gone
     groups       by the id of an ordered user
     credentials  its application credentials, likewise. A user is absent if they were not read
@@ -90,6 +98,7 @@ class KeystoneState:
     rows: Mapping[str, Mapping[str, Row]]
     grants: list[Row]
     accepted: Collection[str] = ()
+    trustees: Collection[str] = ()
     names: Mapping[tuple[str, str], str | None] = field(default_factory=dict)
     groups: Mapping[str, list[Row]] = field(default_factory=dict)
     credentials: Mapping[str, list[Row]] = field(default_factory=dict)
@@ -135,7 +144,8 @@ def read_state(lists: Lists, wanted: ToRead, *, has_password: bool) -> KeystoneS
     rows = {noun: _rows(lists, noun, wanted, errors) for noun in NOUNS}
     state = KeystoneState(url=lists.url, rows=rows, grants=lists.all("/role_assignments"), errors=errors)
     grants = [Grant.of(row) for row in state.grants]
-    state.accepted = _role_ids(lists, wanted.accepted_roles, state.skipped)
+    state.accepted = _role_ids(lists, wanted.accepted.roles, state.skipped)
+    state.trustees = _trustee_ids(lists, wanted.accepted.trustees, state)
     with _noting(state, "the names of roles, groups and domains"):
         state.names = _names(lists, grants, wanted, state)
 
@@ -203,6 +213,21 @@ def _role_ids(lists: Lists, names: Collection[str], skipped: list[str]) -> set[s
         if not found:
             skipped.append(f"--accept-role has no effect for {name!r}, because Keystone has no such role")
         ids |= found
+    return ids
+
+
+def _trustee_ids(lists: Lists, users: Collection[str], state: KeystoneState) -> set[str]:
+    """Returns the ids of these users. A name has to be unique, because a domain's manager can create a namesake."""
+    ids = set()
+    for user in users:
+        namesakes = [id_ for id_, row in state.rows["user"].items() if row["name"].lower() == user.lower()]
+        if user and lists.one("user", user):  # an id comes first, because a tenant can choose it as a user's name
+            ids.add(user)
+        elif len(namesakes) == 1:
+            ids.update(namesakes)
+        else:
+            cause = "several users of that name" if namesakes else "no such user"
+            state.skipped.append(f"--accept-trustee has no effect for {user!r}, as Keystone lists {cause}: give its id")
     return ids
 
 
