@@ -30,7 +30,7 @@ from workflows.api.lockout import Lockout
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile import conditions, gates, pace
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Admitted, OrderSeen, State, StatusPatch, StepInput, Wait
+from workflows.reconcile.payloads import Admitted, OrderSeen, State, StatusPatch, StepInput, Wait, is_probed
 
 _log = logging.getLogger(__name__)
 
@@ -157,7 +157,7 @@ class Orders:
         if wait.refresh is not None:
             delay = max(1.0, min(delay, wait.refresh - age))
         raise ApplicationError(
-            f"{wait.summary} (next look in {delay:.0f} s)",
+            f"{wait.summary} ({pace.describe(delay, probed=is_probed(wait.verdicts))})",
             wait.summary,
             type="Settling",
             category=ApplicationErrorCategory.BENIGN,

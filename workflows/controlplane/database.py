@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import Condition
-from workflows.api.openbao import CLIENT
+from workflows.api.openbao import CLIENT, LOGIN_OPTIONS, STORE_OPTIONS
 from workflows.controlplane import reasons
 from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
@@ -65,7 +65,7 @@ def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
     ref = plane.store_ref
     message = (
         f"{ref['kind']} {ref['name']}, which has OpenBao's address, does not exist. Set {settings.OPENBAO_URL},"
-        f" or run `c5c3-orders openbao setup-eso-tenant {plane.namespace}`. {unwritten}"
+        f" or run `c5c3-orders openbao setup-eso-tenant {plane.namespace} {STORE_OPTIONS}`. {unwritten}"
     )
     return not_ready(_TYPE, reasons.WAITING_FOR_STORE, message.strip())
 
@@ -91,6 +91,7 @@ def checking_role(plane: ControlPlane) -> tuple[str, Role]:
 
 def not_onboarded(plane: ControlPlane, cause: str) -> Verdict:
     command = f"c5c3-orders openbao setup-database-tenant {plane.namespace} {plane.metadata.name}"
+    command += f" --kubeconfig FILE {LOGIN_OPTIONS}"
     message = f"OpenBao has run no statement on the plane's MariaDB yet: {cause}. Onboard it with `{command}`."
     return not_ready(_TYPE, reasons.WAITING_FOR_ONBOARDING, message)
 

@@ -83,7 +83,7 @@ def admin_credential(plane: ControlPlane) -> Gate | None:
     if reported := find(plane.status.conditions, ADMIN_CREDENTIAL_READY):
         message += f" It reads {reported.reason}."
     elif plane.external:
-        message += f" If that lasts, nothing serves the plane: {settings.serve(plane.namespace)}."
+        message += f" A new plane needs a few seconds. If it gets no status, {settings.serve(plane.namespace)}."
     elif find(plane.status.conditions, DB_CREDENTIALS_READY):
         message += " If the plane has only a database or a broker, order from a plane with a Keystone."
     return Gate(reason=WAITING_FOR_ADMIN_CREDENTIAL, message=message, requeue_after=WAIT_SECONDS)

@@ -60,6 +60,13 @@ def pause(failures: int, lasted: float, *, probed: bool) -> float:
     return LONGEST_PAUSE if probed else error_interval(lasted)
 
 
+def describe(seconds: float, *, probed: bool) -> str:
+    """Describes the time until the next check, for the Temporal UI. `probed` is as for `pause`."""
+    if probed and seconds > STEADY_PAUSE:
+        return f"next look when the watcher's probe of OpenBao asks for one, at the latest in {seconds:.0f} s"
+    return f"next look in {seconds:.0f} s"
+
+
 def error_interval(lasted: float) -> float:
     """Returns the seconds between attempts that have been failing for `lasted` seconds."""
     return max(STEADY_PAUSE, min(repeat_interval(lasted), LONGEST_PAUSE))

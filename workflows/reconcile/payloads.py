@@ -217,6 +217,11 @@ class Wait(Model):
     summary: str = Field("", alias="words")
 
 
+def is_probed(verdicts: tuple[Verdict, ...]) -> bool:
+    """True if a step has failed at OpenBao, which the watcher then probes."""
+    return any(verdict.reason == OPENBAO for verdict in verdicts)
+
+
 Answer = TypeVar("Answer")
 
 

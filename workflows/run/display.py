@@ -10,7 +10,7 @@ from typing import Any
 from temporalio import workflow
 
 from workflows.declaration.kind import OrderKind
-from workflows.reconcile import conditions, payloads
+from workflows.reconcile import conditions, pace, payloads
 from workflows.reconcile.naming import shortened
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.times import rfc3339
@@ -102,7 +102,8 @@ def details(reason: str, result: Result, wait: NextWait, *, in_grace: bool) -> s
     if wait.every is None:
         lines.append("- waits for a change")
     else:
-        lines.append(f"- next look in {wait.every:g} s, or at once after a change")
+        next_look = pace.describe(wait.every, probed=payloads.is_probed(result.verdicts))
+        lines.append(f"- {next_look}, or at once after a change")
     if result.due_at is not None:
         lines.append(f"- next date {rfc3339(result.due_at)}")
     return "\n".join(lines)

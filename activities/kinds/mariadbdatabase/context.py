@@ -20,7 +20,7 @@ from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, LEASE, SECRET, VAULT_DYNAMIC_SECRET
-from workflows.api.openbao import CLIENT, CLIENT_KEYS, Bao, Vault
+from workflows.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, Bao, Vault
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
@@ -119,7 +119,7 @@ async def naming_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
         if default_is_silent and not await stored_bao(ctx.management, ctx.plane.store_ref, namespace):
             error.args = (
                 f"{await store_fault(ctx, namespace)} It has OpenBao's address: create it with `c5c3-orders openbao"
-                f" setup-eso-tenant {namespace}`. The default address has failed: {error}",
+                f" setup-eso-tenant {namespace} {STORE_OPTIONS}`. The default address has failed: {error}",
             )
         raise
 

@@ -185,3 +185,11 @@ async def test_order_that_cannot_go_is_named_and_a_replaced_order_is_spared(real
         await kube.patch(here, *held, {"metadata": {"finalizers": None}})
     assert spared is not None
     assert (process.returncode, result["left"]) == (1, [f"KeystoneUser:team-a/{held[-1]}"])
+
+
+async def test_keystone_without_the_method_application_credential_is_named(real_stack, tester):
+    async with real_stack.keystone_rules(auth={"methods": "password,token"}):
+        step = failure((await tester.run()).json)
+    assert step["name"] == "login"
+    assert "`[auth] methods`" in step["message"]
+    assert "unsupported method" in step["message"]

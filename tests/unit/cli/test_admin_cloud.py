@@ -1,15 +1,18 @@
 """How `plane init` finds the admin's login, and what it reports about settings that it cannot use."""
 
+import asyncio
 import os
 
 import pytest
 import yaml
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
 from openstack.config import loader
 
 from deploy.local.authority import authority
 from worker.cli.errors import NotDone
 from worker.cli.keystone import authority as bundles
-from worker.cli.keystone import config
+from worker.cli.keystone import config, login
 
 pytestmark = pytest.mark.filterwarnings("ignore:Support for InfluxDB")
 AUTH = {"auth_url": "https://keystone.example.org/v3", "username": "root", "password": "s3cret", "project_name": "ops"}
@@ -113,3 +116,30 @@ def test_the_ca_is_found_in_the_order_of_openstacksdk(file, tmp_path, monkeypatc
         settings[name] = paths[name]
         file.write_text(one(**settings))
         assert config.load(None).ca_file == paths[name]
+
+
+def test_unknown_cloud_beside_an_openrc_advises_leaving_the_option_out(file, monkeypatch):
+    monkeypatch.setenv("OS_AUTH_URL", AUTH["auth_url"])
+    with pytest.raises(NotDone, match="leave out --os-cloud"):
+        config.load("admin")
+
+
+@pytest.mark.parametrize(
+    ("user", "answer", "ending"),
+    [
+        ("root", "The request you have made requires authentication.", "in single quotes"),
+        ("other", "The request you have made requires authentication.", "by OS_USERNAME. Unset the OS_* variables"),
+        ("root", "The password s3cret is expired.", "Keystone answers: The password … is expired."),
+        ("root", "an unsupported method", "`[auth] methods` in keystone.conf. Keystone answers: an unsupported method"),
+    ],
+)
+async def test_refused_login_names_its_cause(file, monkeypatch, user, answer, ending):
+    async def refuse(_request):
+        return web.json_response({"error": {"code": 401, "title": "Unauthorized", "message": answer}}, status=401)
+
+    monkeypatch.setenv("OS_USERNAME", user)
+    async with RawTestServer(refuse) as keystone:
+        file.write_text(one({"auth_url": str(keystone.make_url("/v3"))}))
+        with pytest.raises(login.Refused) as refused:
+            await asyncio.to_thread(login.connect, config.load("mine"))
+    assert refused.value.message.endswith(ending)

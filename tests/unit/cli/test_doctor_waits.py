@@ -91,3 +91,9 @@ def test_installation_is_not_blamed_while_a_new_order_may_wait_for_its_turn(kind
     order = order_of(REGISTRY.resources[kind], "management", raw)
     assert order.needs_run == is_blamed
     assert ("does not run" in order.cause) == is_blamed
+
+
+def test_doctor_warns_of_a_paused_order():
+    raw = {"metadata": {"name": "db", "namespace": "shop", "annotations": {"c5c3.io/paused": "true"}}, "spec": {}}
+    (check,) = waits.checks([order_of(REGISTRY.resources["MariaDBDatabase"], "management", raw)], REGISTRY)
+    assert check.remedy == "c5c3-orders unpause MariaDBDatabase:shop/db"

@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 
 from tests.support.things import NOW
+from workflows.reconcile import pace
 from workflows.reconcile.verdict import Verdict, not_ready
 from workflows.run.schedule import Backoff, NextWait, Result, Woken, next_wait
 
@@ -73,3 +74,8 @@ def test_unreported_retry_of_an_error_is_allowed_only_if_it_ends_before_the_repo
     assert not backoff.allows_retry(after(20), timedelta(seconds=4))
     expiring = READY.verdicts[0].model_copy(update={"until": after(4)})
     assert not Backoff().with_grace(NOW, (expiring,)).allows_retry(NOW, timedelta())
+
+
+def test_long_pause_after_an_error_of_openbao_is_shown_as_the_latest_time():
+    assert pace.describe(1800, probed=True).endswith("at the latest in 1800 s")
+    assert pace.describe(1800, probed=False) == "next look in 1800 s"

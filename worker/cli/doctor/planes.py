@@ -26,7 +26,7 @@ from workflows.api import probed
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
 from workflows.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, MARIADB, SECRET
 from workflows.api.meta import find
-from workflows.api.openbao import CLIENT
+from workflows.api.openbao import CLIENT, ONBOARDING
 from workflows.controlplane import rivals
 from workflows.controlplane.logins import has_whole_file, password_ref
 from workflows.keystone import korc
@@ -50,6 +50,7 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     pending.append(stores.checks(clusters.management, planes, systems.admitted(orders, planes)))
     results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
     results += map(_duplicates, planes)
+    results += map(_unversioned_address, planes)
     results += map(spelling.checks, listed)
     return [check for result in results for check in result]
 
@@ -60,6 +61,13 @@ def _duplicates(plane: ControlPlane) -> list[Check]:
         return []
     text = f"{plane.key}: namespaceAssignments has several entries for {some(places, 20)}, and only the first counts"
     return [warn(AREA, text, f"remove the later ones: c5c3-orders plane assign {plane.key} {' '.join(places[:20])}")]
+
+
+def _unversioned_address(plane: ControlPlane) -> list[Check]:
+    if not plane.auth_url or plane.auth_url.rstrip("/").endswith("/v3"):
+        return []
+    text = f"{plane.key}: its authURL does not end with /v3, so rclone and restic cannot use the delivered Secrets"
+    return [warn(AREA, text, "append /v3 to spec.services.keystone.external.authURL")]
 
 
 async def _bundles(clusters: Clusters, plane: ControlPlane) -> list[Check]:
@@ -205,7 +213,7 @@ def _not_onboarded(plane: ControlPlane) -> Check:
     text = f"{plane.key}: DBCredentialsReady is not True"
     condition = find(plane.status.conditions, DB_CREDENTIALS_READY)
     if not _has_only_infrastructure(plane):  # the plane's own operator sets the condition
-        remedy = "run `c5c3-orders openbao setup-database-tenant`, as docs/how-to/databases-and-vhosts.md shows"
+        remedy = f"run {ONBOARDING}, as docs/how-to/databases-and-vhosts.md shows"
         return fail(AREA, text, remedy)
     if condition is None:
         return fail(AREA, f"{text}, because nothing serves it", settings.serve(plane.namespace))

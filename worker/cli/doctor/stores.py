@@ -28,8 +28,9 @@ from workflows.reconcile import settings
 AREA = "planes"
 _SECONDS = 5.0
 _NO_STORE = (
-    f"without OpenBao, turn the backup off ({settings.NO_BACKUP}). With it, set {settings.OPENBAO_URL} for a served"
-    " plane, or run `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`"
+    f"without OpenBao, turn the backup off ({settings.NO_BACKUP}), which helps neither services nor databases. With"
+    f" it, set {settings.OPENBAO_URL} for a served plane, or run"
+    " `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`"
 )
 
 

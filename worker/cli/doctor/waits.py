@@ -1,4 +1,4 @@
-"""Warns about orders that are frozen or failing, or that wait for Keystone or for a requested rotation.
+"""Warns about orders that are frozen, paused or failing, or that wait for Keystone or for a requested rotation.
 
 Their tenants may not notice, because the delivered credentials keep working.
 """
@@ -12,8 +12,9 @@ from worker.cli.doctor.check import Check, warn
 from worker.cli.explain.remedies import remedy
 from worker.cli.names import some
 from worker.cli.orders import Order, conditions_of
+from worker.cli.rotations import waits_for_rotation
+from workflows.api.controlplane import is_paused
 from workflows.api.kinds import CONTROL_PLANE, KORC_GROUP
-from workflows.api.requests import ROTATE, ROTATE_NOW
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.keystone import korc
 from workflows.reconcile.conditions import READY
@@ -27,7 +28,7 @@ def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
     """Returns one warning for each cause and not for each order, because an outage concerns many orders."""
     served = [order for order in orders if order.kind in registry.resources]
     unanswered = [order for order in served if _waits_for_keystone(order, registry[order.kind])]
-    unrotated = [order for order in served if _waits_for_rotation(order, registry[order.kind])]
+    unrotated = [order for order in served if waits_for_rotation(order, registry[order.kind])]
     warnings = []
     if unanswered:
         warnings.append(_warning("Keystone does not answer K-ORC's requests for", unanswered))
@@ -36,6 +37,9 @@ def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
     if frozen := [order for order in served if is_frozen(order)]:
         fact = "these orders lack their plane's consent and are frozen, so nothing is created, rotated or repaired:"
         warnings.append(_warning(fact, frozen))
+    if paused := [order.ref.workflow_id for order in served if _has_own_pause(order)]:
+        text = f"these orders are paused, so nothing is rotated or repaired: {some(paused)}"
+        warnings.append(warn(AREA, text, f"c5c3-orders unpause {paused[0]}"))
     named = {order.ref for order in (*unanswered, *frozen)}
     if failing := [order for order in served if order.ref not in named and _needs_platform_team(order)]:
         fact = "these orders fail, or have waited for the platform for over five minutes:"
@@ -46,6 +50,11 @@ def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
 def _warning(fact: str, orders: Sequence[Order], detail: str = "") -> Check:
     names = [order.ref.workflow_id for order in orders]
     return warn(AREA, f"{fact} {some(names)}{detail}", f"c5c3-orders explain {names[0]}")
+
+
+def _has_own_pause(order: Order) -> bool:
+    """A paused plane and a paused deletion each have a check of their own."""
+    return is_paused(order.annotations) and order.kind != CONTROL_PLANE.kind and not order.deleting
 
 
 def is_frozen(order: Order) -> bool:
@@ -81,14 +90,3 @@ def _waits_for_keystone(order: Order, kind: OrderKind) -> bool:
     # A network error of External Secrets reads like one of K-ORC.
     messages = [condition.message for condition in conditions if "External Secrets" not in condition.message]
     return any(map(korc.reports_outage, messages))
-
-
-def _waits_for_rotation(order: Order, kind: OrderKind) -> bool:
-    """True if the spec or an annotation asks for a new credential, and the order still has the old one."""
-    if kind.credential is None or order.deleting:
-        return False
-    if kind.rotation is not None and kind.rotation.upcoming(order.spec, order.status).requested:
-        return True
-    live = kind.credential(order.spec, order.status)
-    requests = (order.annotations.get(ROTATE), order.annotations.get(ROTATE_NOW))
-    return bool(live.generation) and live.name(order.uid) in requests

@@ -210,7 +210,7 @@
           who: platform
           help: >-
             If you have no OpenBao, turn the backup off: `c5c3-orders run --no-backup`, the chart's
-            `backup.enabled=false`, or `C5C3_BACKUP=false`. Only the account of a KeystoneService cannot do without.
+            `backup.enabled=false`, or `C5C3_BACKUP=false`.
             With OpenBao, create a missing store by
             `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`, with the namespace
             that the message names. If the store is not Ready, check that OpenBao is unsealed. If it stays in deletion,
@@ -535,7 +535,14 @@
             `spec.account.adopt` to true. To work in an existing project, create the order with
             `spec.account.project.create` set to false.
           in_message: true
-        SecretStoreNotReady: *secret-store-not-ready
+        SecretStoreNotReady:
+          <<: *secret-store-not-ready
+          help: >-
+            A service's account always needs OpenBao, because its Secret is delivered through it. Create a missing
+            store by `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`. If the
+            store is not Ready, check that OpenBao is unsealed. If it stays in deletion, the message has the command
+            that releases it.
+          see: how-to/openbao.md
         WaitingForServiceAccounts:
           meaning: The project, the user, a role or the Secret is not ready yet.
           who: platform
@@ -737,13 +744,15 @@
           who: platform
           help: >-
             This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
-            message beside each child. If it has reported nothing, check that its Deployment runs.
+            message beside each child. If it has reported nothing, check that its Deployment runs. Restart it if the
+            broker has lost a node, because it may still wait for that node's answer.
         WaitingForUser:
           meaning: The topology operator is creating the user.
           who: platform
           help: >-
             This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
-            message beside each child. If it has reported nothing, check that its Deployment runs.
+            message beside each child. If it has reported nothing, check that its Deployment runs. Restart it if the
+            broker has lost a node, because it may still wait for that node's answer.
         LoginRefused:
           meaning: >-
             The broker refuses the user, or its permission was narrowed. The order has asked the topology operator to
@@ -751,7 +760,8 @@
           who: platform
           help: >-
             This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
-            message beside each child. If it has reported nothing, check that its Deployment runs.
+            message beside each child. If it has reported nothing, check that its Deployment runs. Restart it if the
+            broker has lost a node, because it may still wait for that node's answer.
         VhostFailed:
           meaning: The broker has refused a request of the topology operator.
           who: platform

@@ -24,9 +24,10 @@ _AUTH = (
     "application_credential_id", "application_credential_name", "application_credential_secret",
 )  # fmt: skip
 INTERFACES = ("public", "internal", "admin")
-_SECRETS = ("password", "application_credential_secret")
+SECRETS = ("password", "application_credential_secret")
 _TYPES = ("password", "v3password", "v3applicationcredential")
 _SELECTORS = ("OS_CLOUD", "OS_CLOUD_NAME", "OS_CLIENT_CONFIG_FILE", "OS_CLIENT_SECURE_FILE")
+_USE_OPENRC = ". To use the OS_* variables of your openrc, leave out --os-cloud and unset OS_CLOUD"
 _NO_CLOUD = "name a cloud of your clouds.yaml with --os-cloud, or source the admin's openrc"
 
 
@@ -40,6 +41,8 @@ class AdminCloud:
     ca_file   a file or a folder. Empty if the public authorities are to be trusted
     source    where the settings were found, for people
     assumed   which of `interface`, `cacert`, `user_domain_id` and `project_domain_id` the cloud does not name
+
+    `overridden` has the OS_* variables that replace a part of the login in clouds.yaml.
     """
 
     auth_url: str
@@ -49,6 +52,7 @@ class AdminCloud:
     ca_file: str
     source: str = ""
     assumed: frozenset[str] = frozenset()
+    overridden: tuple[str, ...] = ()
 
     @property
     def has_password(self) -> bool:
@@ -57,7 +61,7 @@ class AdminCloud:
 
 def load(name: str | None, interface: str | None = None) -> AdminCloud:
     """Returns the login of the cloud `name`, or of OS_CLOUD or the OS_* variables. Raises NotDone if it is unusable."""
-    cloud, source = _cloud(name or os.environ.get("OS_CLOUD", "").strip() or None)
+    cloud, source, overridden = _cloud(name or os.environ.get("OS_CLOUD", "").strip() or None)
     config = cloud.config
     given = _auth(config)
     auth_url = versioned(given.pop("auth_url", ""))
@@ -84,6 +88,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
         interface=interface or "public",
         source=source,
         assumed=frozenset(assumed),
+        overridden=overridden,
     )
 
 
@@ -94,8 +99,8 @@ def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
     return AdminCloud(auth_url, {**auth, **_default_domains(auth, entry)}, region="", interface="", ca_file=ca_file)
 
 
-def _cloud(name: str | None) -> tuple[CloudRegion, str]:
-    """Loads the cloud's settings with openstacksdk. Returns them, and a description of where they were found."""
+def _cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
+    """Loads the cloud's settings with openstacksdk. Returns them, with `source` and `overridden` of `AdminCloud`."""
     # An openrc with CRLF line ends leaves a carriage return in every value.
     variables = {
         key.removeprefix("OS_").lower(): value.rstrip("\r")
@@ -103,7 +108,7 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str]:
         if key.startswith("OS_") and key not in _SELECTORS
     }
     # The loader would expand the braces in a secret.
-    secrets = {key: variables.pop(key) for key in _SECRETS if variables.get(key)}
+    secrets = {key: variables.pop(key) for key in SECRETS if variables.get(key)}
     try:
         loader = Loader(override_defaults={"interface": ""})
         # The loader adds a cloud for the variables, and a placeholder if there is no other.
@@ -111,7 +116,9 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str]:
         if name is None and "auth_url" not in variables:
             name = _only(in_files)
         if name is not None and name not in in_files:
-            raise NotDone(f"there is no cloud {name!r}: {_known(loader, in_files)}")
+            hint = _USE_OPENRC if "auth_url" in variables else ""
+            raise NotDone(f"there is no cloud {name!r}: {_known(loader, in_files)}{hint}")
+        overridden = _overridden(loader.cloud_config["clouds"][name], variables | secrets) if name else ()
         # With an empty name, the loader starts from its defaults.
         cloud = loader.get_one(name or "", validate=False, argparse=argparse.Namespace(**variables))
     except ConfigException as error:  # its text may quote the settings, including the password
@@ -122,11 +129,18 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str]:
     cloud.config.update(secrets)
 
     if name is None:
-        return cloud, "the OS_* variables"
+        return cloud, "the OS_* variables", ()
     source = f"cloud {name!r} of {loader.config_filename or loader.secure_config_filename}"
     if secrets or any(variables.values()):
         source += " and the OS_* variables"
-    return cloud, source
+    return cloud, source, overridden
+
+
+def _overridden(entry: Mapping[str, Any], variables: Mapping[str, str]) -> tuple[str, ...]:
+    """Returns the names of the variables that differ from the login of this cloud in clouds.yaml."""
+    written = entry.get("auth") or {}
+    in_both = [key for key in _AUTH if written.get(key) and variables.get(key)]
+    return tuple(f"OS_{key.upper()}" for key in in_both if variables[key] != str(written[key]))
 
 
 def _interface(cloud: CloudRegion) -> str:

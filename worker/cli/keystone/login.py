@@ -15,10 +15,12 @@ from keystoneauth1.session import Session
 
 from worker.cli.errors import NotDone
 from worker.cli.keystone.authority import Verifying
-from worker.cli.keystone.config import INTERFACES, AdminCloud
+from worker.cli.keystone.config import INTERFACES, SECRETS, AdminCloud
 from worker.cli.keystone.loader import QUOTE
 
 _SECONDS = 20
+_NO_CAUSE = "The request you have made requires authentication."
+_LONGEST_MESSAGE = 300
 _NAME_CA = "name its CA in OS_CACERT, because a plane verifies it even with verify: false"
 
 RESTRICTED = (
@@ -169,10 +171,7 @@ def connect(
         raise NotDone("Keystone requires a second factor for this user: use an application credential") from None
     except exceptions.HttpError as error:
         if _is_keystones_refusal(error):
-            checks = "user, password, project and domains" if cloud.has_password else "the application credential"
-            if cloud.has_password and cloud.source:
-                checks += f", and {QUOTE}"  # YAML and the shell both cut an unquoted password at ` #`
-            raise Refused(f"Keystone at {url} refuses the login: check {checks}") from None
+            raise Refused(f"Keystone at {url} refuses the login: {_advice(cloud, error)}") from None
         raise NotDone(f"{url} answers the login with {error.http_status}: is it Keystone's address?") from None
     except (exceptions.ClientException, KeyError):
         raise NotDone(f"{url} answers the login without a token: is it Keystone's address?") from None
@@ -187,6 +186,34 @@ def _is_keystones_refusal(error: exceptions.HttpError) -> bool:
     except (ValueError, LookupError, TypeError):
         return False
     return is_keystones and (error.http_status == 401 or (error.http_status == 404 and names_credential))
+
+
+def _advice(cloud: AdminCloud, refusal: exceptions.HttpError) -> str:
+    """Returns what to check after a refusal, with Keystone's own message if that names a cause."""
+    message = _message_of(refusal, cloud)
+    if "unsupported method" in message:
+        method = "password" if cloud.has_password else "application_credential"
+        advice = f"its administrator has to add {method} to `[auth] methods` in keystone.conf"
+    elif cloud.overridden:
+        advice = f"the cloud's own login is overridden by {', '.join(cloud.overridden)}. Unset the OS_* variables"
+    elif not cloud.has_password:
+        advice = "check the application credential"
+    else:
+        advice = "check user, password, project and domains"
+        if cloud.source:
+            advice += f", and {QUOTE}"  # YAML and the shell both cut an unquoted password at ` #`
+    if message == _NO_CAUSE:
+        return advice
+    return f"{advice}. Keystone answers: {message}"
+
+
+def _message_of(refusal: exceptions.HttpError, cloud: AdminCloud) -> str:
+    """Returns the message of Keystone's refusal, without the login's secret."""
+    message = str(refusal.response.json()["error"]["message"]) if refusal.response is not None else _NO_CAUSE
+    for key in SECRETS:
+        if secret := cloud.auth.get(key):
+            message = message.replace(secret, "…")
+    return message[:_LONGEST_MESSAGE]
 
 
 def _plugin(cloud: AdminCloud) -> v3.Auth:

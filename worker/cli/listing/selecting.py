@@ -52,7 +52,7 @@ async def sources(reach: Reach, selection: Selection) -> tuple[list[OrderSource]
     return await orders.sources(await reach.clusters(), *_scope(reach, selection))
 
 
-def report_unread(listed: Listed) -> None:
+def report_unread(listed: Listed, selection: Selection) -> None:
     """Prints a line for each failure, and one line each for the missing CRDs and for what the user may not list."""
     hidden = []
     undefined = []
@@ -68,7 +68,9 @@ def report_unread(listed: Listed) -> None:
         complain(f"error: the cluster lacks the CRDs of {lacking}. The chart installs them, or: {settings.INSTALL}")
     if not hidden:
         return
-    if not listed.answered:
+    if not listed.answered and selection.namespace:
+        complain(f"error: you may not list these orders{selection.in_namespace}. Check its name, or ask for access")
+    elif not listed.answered:
         complain("error: you may not list these orders. Use -n NAMESPACE with a namespace that you have access to")
     elif hidden != ["target clusters"]:  # no tenant may use the registrations, so that alone is no news
         complain(f"not shown, because you have no access: {', '.join(hidden)}")

@@ -114,6 +114,7 @@ async def assign(
 
     edited, plane = await _write(target, edit)
     notes = [*await _missing_places(target, edited), *_shared_projects(Consents.of(plane), complete)]
+    notes += _without_roles(edited, ControlPlane.model_validate(plane))
     return edited, [*notes, *_consequences(edited), *_tool_warning(edited, plane)]
 
 
@@ -267,6 +268,18 @@ async def _missing_places(target: _Target, edited: Edited) -> list[str]:
             if missing := clusters - set(await (await target.reach.clusters()).registered()):
                 warnings.append(f"warning: there is no registered cluster {some(sorted(missing))} yet")
     return warnings
+
+
+def _without_roles(edited: Edited, plane: ControlPlane) -> list[str]:
+    """Warns about newly assigned namespaces that may order no role. Databases and vhosts need none."""
+    places = []
+    for change in edited.changes:
+        entry = plane.assignment(change.namespace, change.cluster)
+        if change.effect is Effect.ASSIGNED and entry and not entry.allowed_roles:
+            places.append(place(change.namespace, change.cluster))
+    if not places:
+        return []
+    return [f"warning: no role is allowed for {some(places)}. For a team's login, assign {places[0]}=member"]
 
 
 def _consequences(edited: Edited) -> list[str]:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import lookup, orders, show
+from worker.cli import lookup, orders, rotations, show
 from worker.cli.arguments import Goal, OrderName, Selection
 from worker.cli.errors import NotDone, complain
 from worker.cli.listing import selecting
@@ -67,16 +67,25 @@ async def run(
     if output not in show.DATA:
         for result in results:
             print(f"{result.order}: {result.state}")
-    late = [
-        f"{order.ref.workflow_id} is not {order.state} after {timeout:g} s: {order.obstacle}"
-        for order in awaited
-        if order.obstacle
-    ]
-    if late:
+    if late := _late_orders(awaited, timeout):
         raise NotDone(late[0], more=late[1:])
     if output in show.DATA:
         show.data(results[0] if isinstance(named, OrderName) else WaitedAll(orders=results), output)
     return 0
+
+
+def _late_orders(awaited: Sequence[_Awaited], timeout: float) -> list[str]:
+    """Returns a line for each order that has not reached its goal. A common obstacle is written out once."""
+    lines = []
+    first_with: dict[str, str] = {}
+    for order in awaited:
+        if not order.obstacle:
+            continue
+        name = order.ref.workflow_id
+        first = first_with.setdefault(order.obstacle, name)
+        obstacle = order.obstacle if first == name else f"as for {first}"
+        lines.append(f"{name} is not {order.state} after {timeout:g} s: {obstacle}")
+    return lines
 
 
 async def _refs(reach: Reach, named: OrderName | Sequence[OrderName] | Selection, goal: Goal) -> list[OrderRef]:
@@ -84,7 +93,7 @@ async def _refs(reach: Reach, named: OrderName | Sequence[OrderName] | Selection
         names = [named] if isinstance(named, OrderName) else named
         return [OrderRef(**name._asdict()) for name in dict.fromkeys(names)]
     listed = await selecting.selected(reach, named)
-    selecting.report_unread(listed)
+    selecting.report_unread(listed, named)
     if listed.failed:
         raise NotDone("the orders could not be listed")
     refs = [order.ref for order in listed.orders if selecting.Filter(named).matches(order)]
@@ -112,9 +121,10 @@ def _condition_type(reach: Reach, kind: str, typed: str) -> str:
 async def _poll(reach: Reach, awaited: Sequence[_Awaited], deadline: float) -> None:
     """Reads the orders repeatedly until all have reached their goal, or until the deadline.
 
-    It prints each new obstacle on stderr. The first and the last round read every unfinished order, and the rounds
+    It prints each obstacle once, on stderr. The first and the last round read every unfinished order, and the rounds
     between them stop after `_POLLED` unfinished ones.
     """
+    printed: set[str] = set()
     is_first = True
     while True:
         is_last = time.monotonic() >= deadline
@@ -124,13 +134,13 @@ async def _poll(reach: Reach, awaited: Sequence[_Awaited], deadline: float) -> N
                 continue
             if unfinished >= _POLLED and not (is_first or is_last):
                 break
-            before = order.obstacle
             order.obstacle = await _read_obstacle(reach, order)
             if not order.obstacle:
                 continue
             unfinished += 1
             # After the last poll, the error has the obstacles.
-            if order.obstacle != before and not is_last and unfinished <= _POLLED:
+            if order.obstacle not in printed and not is_last and unfinished <= _POLLED:
+                printed.add(order.obstacle)
                 subject = f" for {order.ref.workflow_id}" if len(awaited) > 1 else ""
                 complain(f"waiting{subject}: {order.obstacle}")
         if is_last or not unfinished:
@@ -159,7 +169,16 @@ async def _read_obstacle(reach: Reach, awaited: _Awaited) -> str:
     if awaits_deletion and awaited.uid not in ("", raw["metadata"]["uid"]):
         return ""  # it was deleted and created again
     awaited.uid = raw["metadata"]["uid"]
-    return _obstacle(awaited.kind, raw, awaited.goal)
+    obstacle = _obstacle(awaited.kind, raw, awaited.goal)
+    if not obstacle:
+        _warn_of_rotation(reach, ref, orders.order_of(awaited.kind, "", raw))
+    return obstacle
+
+
+def _warn_of_rotation(reach: Reach, ref: OrderRef, order: orders.Order) -> None:
+    if rotations.has_ever_asked(order) and rotations.waits_for_rotation(order, reach.registry[ref.kind]):
+        name = ref.workflow_id
+        complain(f"warning: the requested rotation of {name} still waits. See why: c5c3-orders explain {name}")
 
 
 def _obstacle(kind: Kind, raw: Object, goal: Goal) -> str:

@@ -215,6 +215,16 @@ def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen:
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
+def _collision_remedy(user_name: str) -> str:
+    # The plane may have an admin of its own, so `names_admin` does not cover the one of Keystone's bootstrap.
+    if keystone_name_key(user_name) == "admin":
+        return "That is usually Keystone's administrator: delete this order, and create it under another name."
+    return (
+        "It is not taken over silently: set spec.account.adopt to true to take it over, or remove the block. Adoption"
+        " replaces the user's password."
+    )
+
+
 def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword, seen: Seen) -> ChildState:
     name = account.effective_user(order.ref.name)
     domain = account.effective_domain(order.plane)
@@ -233,8 +243,7 @@ def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword
         wording=probing.Wording(
             named=f"user {name!r}",
             where=f"domain {domain!r}",
-            remedy="It is not taken over silently: set spec.account.adopt to true to take it over, or remove the"
-            " block.",
+            remedy=_collision_remedy(name),
             recreate=_RECREATE,
         ),
         adopt=account.adopt,

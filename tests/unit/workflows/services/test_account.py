@@ -313,6 +313,15 @@ def test_existing_user_is_a_collision_that_suggests_adopt_or_removal() -> None:
     assert "remove the block" in message
 
 
+def test_collision_with_keystones_admin_does_not_suggest_adopt() -> None:
+    live = Live()
+    admin = CREATED.model_copy(update={"user_name": "Admin"})
+    live.put(manifests.project(live.reg, admin), *DONE, id_="project-0")
+    live.put(manifests.user_probe(live.reg, admin), *DONE)
+    live.unclaimed.add(manifests.user_claim(live.reg, admin))
+    assert "adopt" not in says(decided(live, admin), "ServiceAccountCollision")
+
+
 def test_password_secret_is_created_before_the_user_that_refers_to_it() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), WORKING)

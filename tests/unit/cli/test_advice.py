@@ -1,0 +1,85 @@
+"""The warnings and the advice of `wait`, `list`, `explain`, `plane assign` and the doctor."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from worker.cli import lookup
+from worker.cli.arguments import Goal, OrderName, Selection
+from worker.cli.doctor import planes
+from worker.cli.errors import NotDone
+from worker.cli.explain.remedies import remedy
+from worker.cli.listing import selecting
+from worker.cli.orders import Listed, Unread
+from worker.cli.plane import assign
+from worker.cli.plane.consents import Change, Effect
+from worker.cli.waiting import wait
+from workflows.api.controlplane import ControlPlane
+from workflows.api.requests import ROTATE
+from workflows.registry import REGISTRY
+
+
+async def wait_for_users(monkeypatch, names, condition, generation=1, annotations=None):
+    async def get(_kind, namespace, name):
+        return {
+            "metadata": {"namespace": namespace, "name": name, "uid": "uid", "annotations": annotations or {}},
+            "spec": {"passwordGeneration": generation},
+            "status": {"passwordGeneration": 2, "conditions": [{"type": "Ready", **condition}]},
+        }
+
+    async def home(_reach, _ref):
+        return SimpleNamespace(get=get)
+
+    monkeypatch.setattr(lookup, "home", home)
+    reach = SimpleNamespace(registry=REGISTRY, kinds=REGISTRY.resources)
+    named = [OrderName(kind="KeystoneUser", cluster="", namespace="shop", name=name) for name in names]
+    return await wait.run(reach, named=named, goal=Goal("Ready"), timeout=0.4, output="text")
+
+
+@pytest.mark.parametrize(
+    ("generation", "annotations", "warns"),
+    [(2, {}, False), (3, {}, True), (1, {ROTATE: "uid/1"}, False), (1, {ROTATE: "uid/2"}, True)],
+)
+async def test_wait_succeeds_and_warns_while_a_rotation_waits(monkeypatch, capsys, generation, annotations, warns):
+    ready = {"status": "True", "reason": "AllReady"}
+    assert await wait_for_users(monkeypatch, ["owner"], ready, generation, annotations) == 0
+    assert ("requested rotation" in capsys.readouterr().err) == warns
+
+
+async def test_wait_does_not_repeat_a_common_obstacle_for_each_order(monkeypatch, capsys):
+    with pytest.raises(NotDone) as late:
+        await wait_for_users(monkeypatch, "abcd", {"status": "False", "reason": "Frozen", "message": "no consent"})
+    assert capsys.readouterr().err.count("no consent") == 1
+    assert ["no consent" in line for line in late.value.lines] == [True, False, False, False]
+
+
+@pytest.mark.parametrize(("namespace", "advice"), [("", "Use -n"), ("shpo", "in namespace shpo. Check its name")])
+def test_forbidden_list_asks_for_a_namespace_only_if_none_was_given(capsys, namespace, advice):
+    forbidden = Unread(cluster="management", what="keystoneusers", error="403", forbidden=True)
+    selecting.report_unread(Listed(unread=(forbidden,), answered=False), Selection(namespace=namespace))
+    assert advice in capsys.readouterr().err
+
+
+def test_service_without_openbao_is_not_advised_to_turn_the_backup_off():
+    assert "--no-backup" in remedy("KeystoneUser", "UserReady", "SecretStoreNotReady").help
+    assert "--no-backup" not in remedy("KeystoneService", "AccountReady", "SecretStoreNotReady").help
+
+
+def plane_with(**spec):
+    return ControlPlane.model_validate({"metadata": {"name": "mine", "namespace": "cloud"}, "spec": spec})
+
+
+def test_assignment_without_a_role_is_warned_of():
+    plane = plane_with(namespaceAssignments=[{"namespace": "a", "allowedRoles": ["member"]}, {"namespace": "b"}])
+    changes = tuple(Change(namespace=name, effect=Effect.ASSIGNED, message="") for name in "ab")
+    edited = assign.Edited(plane=plane.key, changed=True, dry_run=False, changes=changes)
+    (warning,) = assign._without_roles(edited, plane)
+    assert "no role is allowed for b." in warning
+
+
+@pytest.mark.parametrize(("path", "warnings"), [("", 1), ("/identity/", 1), ("/v3", 0), ("/identity/v3/", 0)])
+def test_doctor_warns_of_an_auth_url_without_its_version(path, warnings):
+    keystone = {"mode": "External", "external": {"authURL": f"https://keystone.example.org{path}"}}
+    assert len(planes._unversioned_address(plane_with(services={"keystone": keystone}))) == warnings
