@@ -16,6 +16,7 @@ _SECTIONS = """[cache]
 enabled = true
 backend = dogpile.cache.pymemcache
 memcache_servers = 127.0.0.1:{port}
+enable_retry_client = true
 hashclient_dead_timeout = 5
 
 [security_compliance]

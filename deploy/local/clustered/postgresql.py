@@ -1,4 +1,4 @@
-"""PostgreSQL, the database of Temporal's servers. It has its default settings, and so syncs each commit to the disk."""
+"""PostgreSQL, the database of Temporal's servers. As in production, it syncs each commit to the disk."""
 
 from __future__ import annotations
 
@@ -53,6 +53,7 @@ class PostgreSQL(Part):
             *_without_root(POSTGRESQL.program(stack.home)),
             *("-D", str(_folder(stack) / "data")),
             *("--listen-addresses=127.0.0.1", f"--port={stack.ports[self.name]}", "--unix-socket-directories="),
+            "--idle-in-transaction-session-timeout=10s",  # or a silent server keeps its shards locked
             "--jit=off",  # the unpacked server lacks LLVM
         )
         return Process(argv, POSTGRESQL.variables(stack.home))

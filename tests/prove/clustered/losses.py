@@ -14,11 +14,12 @@ import psutil
 
 from deploy.local import kube, processes
 from deploy.local.clustered import keystone, openbao, product, rabbitmq, temporal
+from deploy.local.clustered.postgresql import run_client
 from deploy.local.parts import planes, replicated
 from deploy.local.parts.operator import SYSTEM
 from deploy.local.parts.rabbitmq import CLUSTERS
 from deploy.local.topology import GALERA
-from tests.support.stack.stage import CP, LEASES
+from tests.support.stack.stage import CP, LEASES, until
 from workflows.reconcile.times import rfc3339
 
 NOTICED_AFTER = 5
@@ -69,8 +70,28 @@ async def active_watcher(stage, silent):
         yield
 
 
-def temporal_server(stage, silent):
-    return _away(stage, _busiest(stage, temporal.NODES), silent)
+@asynccontextmanager
+async def temporal_server(stage, silent):
+    node = _busiest(stage, temporal.NODES)
+    if silent:
+        await until(lambda: _halts_with_a_locked_shard(stage, node), bool, pause=0.05)
+    async with _away(stage, node, silent):
+        yield
+
+
+async def _halts_with_a_locked_shard(stage, node):
+    """Halts the server, and lets it go on unless that has left one of its transactions open."""
+    query = (
+        "SELECT pid FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE relation = 'shards'::regclass"
+        " AND state = 'idle in transaction' AND state_change < now() - interval '200 ms'"
+    )
+    server = psutil.Process(processes.running(stage.stack, node).pid)
+    server.suspend()
+    await asyncio.sleep(0.2)
+    if await run_client(stage.stack, "psql", "--tuples-only", "--no-align", f"--command={query}", "temporal"):
+        return True
+    server.resume()
+    return False
 
 
 def keystone_process(stage, silent):
