@@ -32,7 +32,9 @@ import os
 import shlex
 import sys
 import time
+from contextlib import suppress
 
+import psutil
 import pymysql
 
 from deploy.local import preflight, processes, stack, topology
@@ -57,12 +59,25 @@ async def _up(instance: str, parts: list[str] | None, *, clustered: bool) -> Sta
 async def _status(instance: str) -> int:
     parts = await stack.status(instance)
     print(f"{'PART':24} {'STATE':16} {'AGE, PROCESS AND MEMORY':36} PORTS")
-    for part in parts:
+    for part in sorted(parts, key=lambda part: part.part):
         where = " ".join(f"{name}:{port}" for name, port in (part.ports or {}).items())
         since = f"{part.seconds:7.0f} s  pid {part.pid}  {part.memory} MiB" if part.pid else ""
         print(f"{part.part:24} {part.state:16} {since:36} {where}")
+    print("A part with the state - has no process of its own, or has not been started.")
     print(f"memory (resident, shared pages counted twice): {sum(part.memory or 0 for part in parts)} MiB")
     return 0 if all(part.state in ("up", "-") for part in parts) else 1
+
+
+def _kill(instance: str, name: str) -> None:
+    """Keeps the record of the process, so that `status` shows the part as stopped."""
+    here = stack.existing(instance)
+    victims = processes.marked(here.folder, stack.find(here, name).name)
+    if not victims:
+        raise PartError(f"{name} has no running process")
+    for process in victims:
+        with suppress(psutil.NoSuchProcess):
+            process.kill()
+    print(f"{name} is killed")
 
 
 async def _start(instance: str, part: str) -> None:
@@ -131,7 +146,7 @@ def main() -> int:
         elif args.command == "status":
             return asyncio.run(_status(args.instance))
         elif args.command == "kill":
-            asyncio.run(stack.kill_part(stack.existing(args.instance), args.part))
+            _kill(args.instance, args.part)
         elif args.command == "start":
             asyncio.run(_start(args.instance, args.part))
         elif args.command == "env":

@@ -91,7 +91,7 @@ def existing(instance: str = DEFAULT) -> Stack:
     """Opens an existing instance without creating anything."""
     folder = home() / "instances" / instance
     if not (kept := ports.written(folder)):
-        command = f"python -m deploy.local up --instance {instance}"
+        command = "make up CLUSTERED=1" if instance == CLUSTERED else f"make up INSTANCE={instance}"
         raise PartError(f"there is no instance {instance!r} in {home()}: `{command}` makes one")
     return Stack(instance, home(), folder, kept)
 

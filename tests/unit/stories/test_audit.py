@@ -142,10 +142,10 @@ async def test_groups_trusts_and_other_logins_of_ordered_users_are_reported(stor
     remedies = sorted(each.remedy for each in (await story.audit()).findings)
     (group,) = story.api.members
     assert remedies == [
+        "If that is not intended: openstack trust delete live",
         "openstack credential delete key",
         "openstack credential delete seed",
         f"openstack group remove user {group} {user}",
-        "openstack trust delete live",
     ]
     # One request for each ordered user. The second pass asks only for the user with the findings.
     assert sum(path.endswith("/application_credentials") for path in story.api.requested) == 2 + 1

@@ -225,7 +225,8 @@ def _unordered_logins(
                     " the trust of a Heat stack or a Magnum cluster, which breaks without it: run the audit with"
                     f" --accept-trustee {trustee} instead"
                 )
-                yield owned.finding(Problem.UNORDERED, text, f"openstack trust delete {row['id']}")
+                remedy = f"If that is not intended: openstack trust delete {row['id']}"
+                yield owned.finding(Problem.UNORDERED, text, remedy)
         for type_, credential in state.keys.get(id_, ()):
             text = f"{named} has the {type_.upper()} credential {credential}"
             yield owned.finding(Problem.UNORDERED, text, f"openstack credential delete {credential}")

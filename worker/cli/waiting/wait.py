@@ -176,9 +176,14 @@ async def _read_obstacle(reach: Reach, awaited: _Awaited) -> str:
 
 
 def _warn_of_rotation(reach: Reach, ref: OrderRef, order: orders.Order) -> None:
-    if rotations.has_ever_asked(order) and rotations.waits_for_rotation(order, reach.registry[ref.kind]):
+    if not rotations.has_ever_asked(order):
+        return
+    kind = reach.registry[ref.kind]
+    if rotations.waits_for_rotation(order, kind):
+        in_grace = kind.credential is not None and kind.credential(order.spec, order.status).waits
+        cause = " for the end of a grace period" if in_grace else ""
         name = ref.workflow_id
-        complain(f"warning: the requested rotation of {name} still waits. See why: c5c3-orders explain {name}")
+        complain(f"warning: the requested rotation of {name} still waits{cause}. See: c5c3-orders explain {name}")
 
 
 def _obstacle(kind: Kind, raw: Object, goal: Goal) -> str:
