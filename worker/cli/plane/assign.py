@@ -32,6 +32,7 @@ from workflows.api import probed
 from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, NAMESPACE
 from workflows.api.meta import Model
+from workflows.controlplane.rivals import has_only_infrastructure
 
 _ATTEMPTS = 30
 _KEYSTONE_SECONDS = 5
@@ -114,7 +115,8 @@ async def assign(
 
     edited, plane = await _write(target, edit)
     notes = [*await _missing_places(target, edited), *_shared_projects(Consents.of(plane), complete)]
-    notes += _without_roles(edited, ControlPlane.model_validate(plane))
+    if not has_only_infrastructure(plane["spec"]):  # databases and vhosts need no role
+        notes += _without_roles(edited, ControlPlane.model_validate(plane))
     return edited, [*notes, *_consequences(edited), *_tool_warning(edited, plane)]
 
 
@@ -271,7 +273,7 @@ async def _missing_places(target: _Target, edited: Edited) -> list[str]:
 
 
 def _without_roles(edited: Edited, plane: ControlPlane) -> list[str]:
-    """Warns about newly assigned namespaces that may order no role. Databases and vhosts need none."""
+    """Warns about newly assigned namespaces that may order no role."""
     places = []
     for change in edited.changes:
         entry = plane.assignment(change.namespace, change.cluster)
