@@ -97,7 +97,7 @@ async def test_each_reconciliation_is_in_the_trace_of_the_signal_that_caused_it(
     assert attributes.pop("run_id")
     assert attributes == {
         "kind": "KeystoneProject", "cluster": "edge-1", "namespace": "team-a",
-        "name": order.partition("/")[2].partition("@")[0], "workflow_id": order, "attempt": 1,
+        "name": order.partition("/")[2].partition("@")[0], "workflow_id": order, "attempt": 1, "c5c3.order": order,
     }  # fmt: skip
 
 
