@@ -23,7 +23,7 @@ from typing import Any
 
 from deploy.local import stack
 from deploy.local.part import PartError, Stack
-from tests.bench import against, history
+from tests.bench import against, history, keystone
 from tests.bench.desk import Desk, Unexpected
 from tests.bench.rounds import PHASES, WARM_UP, WAYS, Bench
 from tests.bench.services import ServiceDesk
@@ -110,6 +110,7 @@ def _rows(compared: dict[str, Any], phase: str, one: dict[str, Any], limits: Lim
         ),
         Row.counted("  requests per order", round(requests, 1), None if alone else limits.requests),
         Row.counted("  Temporal actions per order", round(actions, 1)),
+        *keystone.rows(*([each[phase]["keystone"] for each in compared[way]] for way in WAYS), count),
         replace(spent, baseline=""),
     ]
 
@@ -121,7 +122,7 @@ def _spent(compared: dict[str, Any], phase: str) -> float:
 
 
 def details(found: dict[str, Any], field: str, ways: tuple[str, ...]) -> str:
-    """The means of `processor` or `requests` per order, one line for each size, phase and method."""
+    """The means of `processor`, `requests` or `keystone` per order, one line for each size, phase and method."""
     lines = []
     for compared, phase, way in product((found["one"], *found["batches"]), PHASES, ways):
         total, orders = Counter[str](), compared["count"] * len(compared[way])
@@ -148,7 +149,7 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=3, help="rounds of each batch (3)")
     parser.add_argument("--against", metavar="COMMIT", help="compare with this commit, in as many turns as --rounds")
     parser.add_argument("--plain", action="store_true", help="by hand, name users and services at their creation")
-    parser.add_argument("--requests", action="store_true", help="also print the requests by verb and kind")
+    parser.add_argument("--requests", action="store_true", help="also list the API server's and Keystone's requests")
     parser.add_argument("--instance", default="bench", metavar="NAME")
     parser.add_argument("--save", action="store_true", help=f"write the numbers to {RESULTS.name}/KIND.json")
     parser.add_argument("--down", action="store_true", help="take the instance down afterwards")
@@ -172,6 +173,7 @@ def main() -> int:
     print(f"\nprocessor seconds of each part per order:\n{details(found, 'processor', WAYS)}")
     if args.requests:
         print(f"\nrequests per order:\n{details(found, 'requests', ('ordered',))}")
+        print(f"\nKeystone's requests per order:\n{details(found, 'keystone', WAYS)}")
     load = f"load {found['load_before'][0]:.1f} before, {found['load_after'][0]:.1f} after"
     print(f"\n{found['machine']['cores']} cores, {load}; the first rounds warm up and are not in the medians.")
     if args.save:

@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 
 from deploy.local import stack
 from deploy.local.part import Stack
+from tests.bench import keystone
 from tests.bench.rounds import PHASES, WARM_UP, Bench, Took, say
 from tests.bench.table import Row
 from tests.support import releases
@@ -70,6 +71,7 @@ def rows(theirs: Rounds, ours: Rounds) -> list[Row]:
                 Row.seconds(f"{count} {phase}, median of {len(ours[count])}", before["seconds"], after["seconds"]),
                 Row.counted("  requests per order", after["requests"], baseline=before["requests"]),
                 Row.counted("  Temporal actions per order", after["actions"], baseline=before["actions"]),
+                *keystone.rows(*([phases[phase].keystone for phases in tree[count]] for tree in (theirs, ours)), count),
                 Row.seconds("  processor time of worker and watcher per order", before["cpu"], after["cpu"]),
             ]
     return table

@@ -16,7 +16,7 @@ from temporalio.client import Client
 
 from deploy.local.part import Stack
 from deploy.local.parts.operator import SYSTEM
-from tests.bench import history
+from tests.bench import history, keystone
 from tests.bench.desk import PATIENCE, USER, Desk
 from tests.bench.usage import Usage
 from tests.support import audit
@@ -30,14 +30,16 @@ WAYS = ("by hand", "ordered")
 class Took:
     """One phase of a round: its duration, processor seconds by part, and the operator's requests by verb and kind.
 
-    actions  those that Temporal Cloud would bill. They and the requests are counted until two seconds after the phase
-    stolen   the share of the processor that the host of a virtual machine withheld meanwhile
+    actions   those that Temporal Cloud would bill. They and the requests are counted until two seconds after the phase
+    keystone  the requests that Keystone has received in that time, by their type
+    stolen    the share of the processor that the host of a virtual machine withheld meanwhile
     """
 
     seconds: float
     processor: dict[str, float]
     requests: dict[str, int]
     actions: int
+    keystone: dict[str, int]
     stolen: float
 
     def __str__(self) -> str:
@@ -79,6 +81,7 @@ class Bench:
         port = self.here.ports["temporal-metrics"]
         before = await history.actions(port)
         mark, begun = self.log.mark(), time.time()
+        keystone_mark = keystone.mark(self.here)
         psutil.cpu_times_percent()  # the next call reports the time since this one
         async with Usage(self.here, every=PATIENCE) as usage:  # no part restarts, so two samples suffice
             seconds = await timed
@@ -86,7 +89,9 @@ class Bench:
         await asyncio.sleep(2)  # the server publishes its counters once a second
         actions = await history.actions(port) - before
         sent = Counter(f"{each.verb} {each.resource}" for each in self._sent(mark, begun))
-        return Took(seconds, usage.told(), dict(sent), actions, stolen)
+        return Took(
+            seconds, usage.told(), dict(sent), actions, keystone.requests_since(self.here, keystone_mark), stolen
+        )
 
     def _sent(self, mark: int, begun: float) -> list[audit.Request]:
         """The operator's requests, without leader election and without the ends of earlier watches."""

@@ -161,7 +161,7 @@ class Keystone(Part):
             f"--ssl-keyfile={folder / 'tls' / 'keystone.key'}",
             *("--interface=asgi3", "--lifespan=off"),
             *("--timeout-keep-alive=300", "--timeout-graceful-shutdown=3"),
-            *("--log-level=warning", "--no-access-log"),
+            "--log-level=info",  # a line for each request, which the benchmark counts
             "wsgi:application",
         )
         files = ("keystone.conf", "rules.conf", "wsgi.py", "tls/keystone.crt")
