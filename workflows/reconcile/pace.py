@@ -1,7 +1,7 @@
 """How often a waiting order is checked. Temporal Cloud bills every attempt of an activity, including each poll.
 
-The watcher signals an order when the cause of its wait changes, so a poll every three minutes is enough. Only a step's
-wait begins faster, because some of its decisions depend on the time since its last write.
+The watcher signals an order when the cause of its wait changes, so a poll every three minutes is enough, and later
+every ten. Only a step's wait begins faster, because some of its decisions depend on the time since its last write.
 
 Some checks need a whole reconciliation: the retry after an error, or a repeated write such as a new probe for a taken
 name. Their interval grows with the age of the problem, so that a forgotten order stays below 500 actions a day.
@@ -14,6 +14,7 @@ from workflows.reconcile.times import doubled
 from workflows.reconcile.verdict import FROZEN_SECONDS
 
 POLL_SECONDS = 180.0
+LONGEST_POLL_SECONDS = 600.0
 FIRST_PAUSE = 10.0
 STEADY_PAUSE = 60.0
 
@@ -42,10 +43,11 @@ def first_interval(requested: float, *, watched: bool) -> float:
 
 
 def interval(first: float, waited: float) -> float:
-    """Returns the seconds until the next poll. They grow with the time waited, up to `POLL_SECONDS`."""
+    """Returns the seconds until the next poll. They grow with the time waited, up to `LONGEST_POLL_SECONDS`."""
+    grown = min(waited / 3, LONGEST_POLL_SECONDS)
     if waited < _EAGER_SECONDS:
-        return max(first, waited / 3)
-    return max(first, POLL_SECONDS)
+        return max(first, grown)
+    return max(first, grown, POLL_SECONDS)
 
 
 def pause(failures: int, lasted: float, *, probed: bool) -> float:

@@ -73,7 +73,7 @@ def world_in(state: str) -> FakeWorld:
 
 @pytest.mark.parametrize(
     ("state", "most"),
-    [("ready", 0), ("ready-on-target", 150), ("no-plane", 500), ("paused", 500), ("waits-on-target", 500),
+    [("ready", 0), ("ready-on-target", 150), ("no-plane", 180), ("paused", 150), ("waits-on-target", 180),
      ("openbao-sealed", 500), ("collides", 500), ("refused", 500), ("fails", 500), ("deletion-fails", 500)],
 )  # fmt: skip
 async def test_billable_actions_per_day_stay_within_the_budget_of_each_state(
