@@ -20,7 +20,7 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone, plain
 from worker.cli.reach import cause, forbidden
 from workflows.api.controlplane import NOT_REPORTED
-from workflows.api.kinds import CONTROL_PLANE, Kind
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
 from workflows.api.meta import Condition, Meta, Model, find
 from workflows.controlplane.rivals import is_servable
 from workflows.reconcile import conditions as status_writer
@@ -31,8 +31,14 @@ from workflows.reconcile.verdict import cut
 
 _NO_STATUS = "no status yet; if it stays so, c5c3-orders does not run or does not watch this namespace"
 _AWAITS_TURN = "no status yet; the orders that it refers to are served first"
-_TURN = timedelta(seconds=TURN_SECONDS + 20)
-"""Within this time of its creation, an order that refers to others has its run."""
+_LATE_TURN = (
+    "no status yet; unless the orders that it refers to are still being served, c5c3-orders does not run or does not"
+    " watch this namespace"
+)
+_SIGNAL_DELAY = timedelta(seconds=20)
+_USUAL_TURN = timedelta(minutes=1) + _SIGNAL_DELAY
+"""Within this time of its creation, an order that refers to others has its run, unless the worker is very busy."""
+_LONGEST_TURN = timedelta(seconds=TURN_SECONDS) + _SIGNAL_DELAY
 _NOT_SERVED = f"no operator reports on it; its namespace has to be served ({settings.SERVE})"
 TARGETS = "registered target clusters"
 EVERYWHERE: tuple[str | None, ...] = (None,)
@@ -47,6 +53,7 @@ class Order(Model):
     finalized    it still has the product's finalizer
     foreign      it is a ControlPlane that the product has not reported on
     awaits_turn  it is new, and the watcher may not have started its run because other orders come first
+    in_progress  its generation has no status yet, or a condition has changed a moment ago
     raw          its spec and its status
     """
 
@@ -65,6 +72,7 @@ class Order(Model):
     finalized: bool = Field(False, exclude=True)
     foreign: bool = Field(False, exclude=True)
     awaits_turn: bool = Field(False, exclude=True)
+    in_progress: bool = Field(False, exclude=True)
     annotations: dict[str, str] = Field(default_factory=dict, exclude=True)
     raw: dict[str, Any] = Field(default_factory=dict, exclude=True)
 
@@ -265,6 +273,8 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     is_plane = kind == CONTROL_PLANE
     reason, message = _reason_and_message(conditions, is_plane=is_plane, is_deleting=bool(meta.deletion_timestamp))
     awaits_turn = not conditions and _may_await_turn(meta, raw)
+    if awaits_turn:
+        message = _AWAITS_TURN if _is_within(_USUAL_TURN, meta.creation_timestamp) else _LATE_TURN
     return Order(
         kind=kind.kind,
         cluster=cluster,
@@ -272,8 +282,9 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         name=meta.name,
         ready=ready is not None and ready.status == "True" and not meta.deletion_timestamp,
         reason=PAUSED if ready and ready.reason == PAUSED else reason,
-        message=_AWAITS_TURN if awaits_turn else message,
+        message=message,
         awaits_turn=awaits_turn,
+        in_progress=_is_in_progress(meta, conditions),
         control_plane=plane_key(raw),
         uid=meta.uid,
         created=meta.creation_timestamp,
@@ -288,9 +299,33 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
 
 def _may_await_turn(meta: Meta, raw: Object) -> bool:
     """True for a young role assignment or application credential. Both kinds need a project."""
-    if "projectRef" not in (raw.get("spec") or {}) or meta.creation_timestamp is None:
+    if "projectRef" not in (raw.get("spec") or {}) or meta.deletion_timestamp:
         return False
-    return not meta.deletion_timestamp and datetime.now(UTC) - meta.creation_timestamp < _TURN
+    return _is_within(_LONGEST_TURN, meta.creation_timestamp)
+
+
+def _is_in_progress(meta: Meta, conditions: tuple[Condition, ...]) -> bool:
+    ready = find(conditions, READY)
+    if ready is None or ready.observed_generation != meta.generation:
+        return True
+    return any(_is_within(_SIGNAL_DELAY, condition.last_transition_time) for condition in conditions)
+
+
+def _is_within(period: timedelta, time: datetime | None) -> bool:
+    return time is not None and datetime.now(UTC) - time < period
+
+
+def missed_turn(orders: Sequence[Order]) -> list[Order]:
+    """Returns the orders that have waited long for their turn, although no order ahead of them is in progress."""
+    busy = {(order.cluster, order.namespace, order.kind) for order in orders if order.in_progress}
+    missed = []
+    for order in orders:
+        if not order.awaits_turn or _is_within(_USUAL_TURN, order.created):
+            continue
+        kinds_ahead = {KEYSTONE_PROJECT.kind, KEYSTONE_USER.kind, KEYSTONE_ROLE_ASSIGNMENT.kind} - {order.kind}
+        if not any((order.cluster, order.namespace, kind) in busy for kind in kinds_ahead):
+            missed.append(order)
+    return missed
 
 
 def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is_deleting: bool) -> tuple[str, str]:

@@ -83,7 +83,7 @@ def holder_of(claim: Mapping[str, Any]) -> OrderRef | None:
         return None
 
 
-TURN_SECONDS = 60.0
+TURN_SECONDS = 600.0
 """How long the watcher lets an order wait for the orders that it needs, before the order reports that wait."""
 
 CHANGED = "changed"

@@ -6,10 +6,9 @@ import pytest
 
 from deploy.local import kube
 from tests.support.stack.stage import SLACK
-from workflows.reconcile.order import TURN_SECONDS
 
 pytestmark = pytest.mark.timeout(600)
-BEFORE_THE_LIMIT = (TURN_SECONDS - 5) / SLACK
+BEFORE_THE_LIMIT = 55 / SLACK
 
 
 @pytest.mark.parametrize("user_is", ["paused", "refused"])

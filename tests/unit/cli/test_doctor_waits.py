@@ -8,7 +8,7 @@ import pytest
 
 from worker.cli.act.rotate import RotationResult, exit_code
 from worker.cli.doctor import waits
-from worker.cli.orders import Order, order_of
+from worker.cli.orders import Order, missed_turn, order_of
 from workflows.api.requests import ROTATE
 from workflows.registry import REGISTRY
 from workflows.run.state import Rotated
@@ -77,20 +77,49 @@ def test_rotate_fails_until_the_next_credential_is_delivered():
     assert list(map(exit_code, results)) == [1, 0]
 
 
-@pytest.mark.parametrize(
-    ("kind", "age", "is_blamed"),
-    [("KeystoneRoleAssignment", 55, False), ("KeystoneRoleAssignment", 120, True), ("KeystoneUser", 55, True)],
-)
-def test_installation_is_not_blamed_while_a_new_order_may_wait_for_its_turn(kind, age, is_blamed):
-    created = datetime.now(UTC) - timedelta(seconds=age)
+def ago(seconds):
+    return (datetime.now(UTC) - timedelta(seconds=seconds)).isoformat()
+
+
+def placed(kind, age, *, reported=None, **metadata):
+    """`reported` is the age of the status, which is for the first generation."""
     project = {"projectRef": {"name": "shop"}}
     raw = {
-        "metadata": {"name": "owner", "namespace": "shop", "creationTimestamp": created.isoformat()},
+        "metadata": {"name": "owner", "namespace": "shop", "creationTimestamp": ago(age), "generation": 1, **metadata},
         "spec": {"secret": project} if kind == "KeystoneUser" else project,
     }
-    order = order_of(REGISTRY.resources[kind], "management", raw)
-    assert order.needs_run == is_blamed
+    if reported is not None:
+        ready = {"type": "Ready", "status": "True", "observedGeneration": 1, "lastTransitionTime": ago(reported)}
+        raw["status"] = {"conditions": [ready]}
+    return order_of(REGISTRY.resources[kind], "management", raw)
+
+
+@pytest.mark.parametrize(
+    ("kind", "age", "is_blamed"),
+    [("KeystoneRoleAssignment", 55, False), ("KeystoneRoleAssignment", 85, True), ("KeystoneUser", 55, True)],
+)
+def test_installation_is_not_blamed_while_a_new_order_may_wait_for_its_turn(kind, age, is_blamed):
+    order = placed(kind, age)
+    assert (order.needs_run or order in missed_turn([order])) == is_blamed
     assert ("does not run" in order.cause) == is_blamed
+
+
+@pytest.mark.parametrize(
+    ("user", "is_missed"),
+    [
+        ({}, False),
+        ({"reported": 5}, False),
+        ({"reported": 60, "generation": 2}, False),
+        ({"reported": 60}, True),
+        ({"namespace": "another"}, True),
+    ],
+)
+def test_role_has_missed_its_turn_only_if_no_order_ahead_of_it_is_in_progress(user, is_missed):
+    role = placed("KeystoneRoleAssignment", 300)
+    orders = [placed("KeystoneUser", 300, **user), role, placed("KeystoneApplicationCredential", 300)]
+    assert missed_turn(orders) == ([role] if is_missed else [])
+    assert not role.needs_run
+    assert placed("KeystoneRoleAssignment", 630).needs_run
 
 
 def test_doctor_warns_of_a_paused_order():

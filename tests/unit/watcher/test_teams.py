@@ -116,9 +116,9 @@ async def test_new_order_is_signalled_when_the_orders_that_it_needs_are_usable(t
 
 
 @clock.virtual
-async def test_every_order_is_signalled_after_a_minute_and_its_wait_is_no_fault_of_temporal(team):
+async def test_every_order_is_signalled_after_ten_minutes_and_its_wait_is_no_fault_of_temporal(team):
     team.create(*TEAM)
-    assert await team.within(59) == {"project", "user"}
+    assert await team.within(599) == {"project", "user"}
     assert team.queue.oldest == 0
     team.report("user", "WaitingForServiceAccounts")
     assert await team.within(1.1) == {"role", "credential"}
@@ -241,6 +241,15 @@ async def test_request_of_a_person_never_waits(team, annotation, deleted):
     assert "role" not in await team.at_once()
     team.edit("role", annotations={annotation: "now"})
     assert await team.at_once() == {"role"}
+
+
+@clock.virtual
+async def test_later_event_does_not_put_off_the_request_of_a_person(team):
+    team.create(*TEAM)
+    await team.at_once()
+    team.edit("role", annotations={RESYNC_REQUESTED: "now"})
+    team.report("project", "Fine")
+    assert "role" in await team.at_once()
 
 
 @clock.virtual

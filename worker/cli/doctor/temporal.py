@@ -19,7 +19,7 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.explain import runs
-from worker.cli.orders import TARGETS, Listed, Order, age
+from worker.cli.orders import TARGETS, Listed, Order, age, missed_turn
 from worker.cli.reach import CommandLineSettings
 from worker.encryption import CannotOpen
 from worker.runtime import problems, temporal
@@ -177,7 +177,7 @@ async def runs_of(
     # Temporal's list lags, so each mismatch is confirmed by its workflow id.
     started = {run.id: run.start_time async for run in client.list_workflows(_OPEN.format(task_queue))}
     running = set(started)
-    served = [order for order in listed.orders if order.needs_run]
+    served = [order for order in listed.orders if order.needs_run] + missed_turn(listed.orders)
     backlog = await _backlog(client, served, running, watcher_since)
     checks = await _orders_without_run(client, served, running | backlog)
     if backlog:

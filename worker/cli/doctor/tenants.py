@@ -50,7 +50,8 @@ async def _orders(clusters: Clusters, reach: Reach, namespace: str) -> list[Chec
     if not listed.answered:
         return [warn(AREA, f"you cannot list the orders of namespace {namespace}", "name your own with -n NAMESPACE")]
     results = []
-    if unserved := [order for order in listed.orders if _is_overlooked(order)]:
+    due = [order for order in listed.orders if not order.awaits_turn] + orders.missed_turn(listed.orders)
+    if unserved := [order for order in due if _is_overlooked(order)]:
         text = f"nothing has reported on {_named(unserved)}, so c5c3-orders is down or does not watch {namespace}"
         results.append(fail(AREA, text, "tell your platform team"))
     if waiting := [order for order in listed.orders if order.reasons and not order.ready]:
