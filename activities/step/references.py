@@ -120,7 +120,7 @@ async def referring(ctx: StepContext, kind: Kind, names: Mapping[str, str]) -> l
 async def _targets(ctx: StepContext, reference: Reference) -> list[Object]:
     kind = reference.target
     namespace = ctx.inputs.ref.namespace
-    key = reference.source_key(ctx.inputs.order.spec)
+    key = reference.source_key(ctx.inputs.ref.name, ctx.inputs.order.spec)
     if reference.target_fields:
         return await referring(ctx, kind, dict(zip(reference.target_fields, key, strict=True)))
     with suppress(NotServed), error_context(f"reading referenced {kind.kind} {namespace}/{key[0]}"):

@@ -18,9 +18,9 @@ from watcher import changes, metrics
 from watcher.events.mapping import EventSource, keystone_of, needs_run, nested_secrets, references_of
 from watcher.events.snapshots import Name, Snapshot, is_routine
 from watcher.index.orders import Index
+from watcher.index.rivals import wanted_names
 from watcher.index.tally import Total
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.declaration.plane import Awaited
 from workflows.keystone import korc
 from workflows.reconcile.order import OrderRef, plane_of
 
@@ -288,6 +288,7 @@ class EventHandler:
                     keeps=_unless_malformed(partial(self._source.keeps, ref, body)),
                     unmet=changes.unmet_reasons(body),
                     cites=self._cites(ref, body),
+                    names=_unless_malformed(partial(wanted_names, self._index.registry[ref.kind], ref, body)) or (),
                 )
                 self._index.statistics.put(ref, body)
             else:
@@ -313,17 +314,11 @@ class EventHandler:
                 self._enqueue([plane])
 
     def _drop(self, ref: OrderRef) -> None:
-        """Removes an order from the index, and enqueues the orders that may be waiting for one of its claims.
-
-        A name is claimed on one plane, and a grant on all planes.
-        """
-        plane = self._index.plane(ref)
-        waiting = {other for other in self._index.waiting(Awaited.NAME) if self._index.plane(other) == plane}
-        if ref in self._index:
-            waiting |= {other for other in self._index.waiting(Awaited.GRANT) if other.kind == ref.kind}
+        """Removes an order from the index, and enqueues the orders that wait for one of its names."""
+        rivals = self._index.rivals(ref)
         self._index.drop(ref)
-        if others := waiting - {ref}:
-            self._enqueue(others)
+        if rivals:
+            self._enqueue(rivals)
 
     def _link(self, ref: OrderRef, body: Object | None) -> None:
         """Records which orders this order refers to or is referred to by, and enqueues those that the change affects.

@@ -40,6 +40,7 @@ class _Entry(NamedTuple):
     ready: bool
     unreported: bool
     keeps: Keeps | None
+    names: tuple[str, ...]
 
 
 class Index:
@@ -83,6 +84,18 @@ class Index:
             for reason in kind.plane.awaits.get(dependency, ()):
                 orders.update(ref for ref in self._waiting.get(reason, ()) if ref.kind == kind.name)
         return orders
+
+    def rivals(self, ref: OrderRef) -> set[OrderRef]:
+        """Returns the other orders that wait for one of this order's names.
+
+        A name is claimed on one plane, and a grant on all planes.
+        """
+        if ref not in self._entries:
+            return set()
+        names = set(self._entries[ref].names)
+        on_same_plane = {other for other in self.waiting(Awaited.NAME) if self.plane(other) == self.plane(ref)}
+        waiting = on_same_plane | self.waiting(Awaited.GRANT)
+        return {other for other in waiting if names.intersection(self._entries[other].names)} - {ref}
 
     def citing(self, id_: str) -> set[OrderRef]:
         """Returns the orders whose status names this Keystone id as a resource that is not their own.
@@ -185,6 +198,7 @@ class Index:
         keeps: Keeps | None = None,
         unmet: frozenset[str] = frozenset(),
         cites: frozenset[str] = frozenset(),
+        names: tuple[str, ...] = (),
     ) -> None:
         self._remove_entry(ref)
         if cites:
@@ -193,7 +207,7 @@ class Index:
             self._waiting.setdefault(reason, set()).add(ref)
         if ref.cluster and uid:
             self.names.put(ref, uid)
-        self._entries[ref] = _Entry(plane, ready, unreported, keeps)
+        self._entries[ref] = _Entry(plane, ready, unreported, keeps, names)
         self._orders_of.setdefault(plane, set()).add(ref)
 
     def with_keystone_on(self, cluster: str) -> frozenset[OrderRef]:

@@ -67,6 +67,7 @@ class _End(NamedTuple):
     reference: Reference
     place: tuple[str, str]
     key: tuple[str, ...]
+    division: str
     is_target: bool
 
     @property
@@ -205,10 +206,16 @@ class References:
         place = (ref.cluster, ref.namespace)
         for reference in self._references:
             if reference.source.kind == ref.kind:
-                yield _End(reference, place, reference.source_key(spec), False), b""
+                yield (
+                    _End(reference, place, reference.source_key(ref.name, spec), reference.divided_by(spec), False),
+                    b"",
+                )
             if reference.target.kind == ref.kind:
                 state = changes.digest([changes.spec_only(body), body.get("status")])
-                yield _End(reference, place, reference.target_key(ref.name, spec), True), state
+                yield (
+                    _End(reference, place, reference.target_key(ref.name, spec), reference.divided_by(spec), True),
+                    state,
+                )
 
 
 def _phase_of_live(body: Object) -> _Phase:

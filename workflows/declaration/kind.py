@@ -53,6 +53,8 @@ class Identity:
     ids    returns the external ids in an order's status, by the kind of their child
     claim  returns the name of the order's claim, by which it finds its children after its cluster is renamed
     cites  returns the ids of other owners' resources that the status names. Their deletion signals the order
+    names  returns the names that other orders may want too, by the kind of their child, given the order and its parsed
+           spec. A service's name is its type here. The order's deletion signals the orders that wait for one of them
     """
 
     marks: Callable[[OrderRef, str], Marks] = _default_marks
@@ -60,6 +62,7 @@ class Identity:
     ids: Callable[[Mapping[str, Any]], Mapping[Kind, str]] = lambda _status: {}
     claim: Callable[[OrderRef, OrderSeen, ControlPlane | None], str] = lambda _ref, _order, _plane: ""
     cites: Callable[[Mapping[str, Any]], frozenset[str]] = lambda _status: frozenset()
+    names: Callable[[OrderRef, Any], Mapping[Kind, str]] | None = None
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)

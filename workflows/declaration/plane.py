@@ -19,8 +19,8 @@ Location = tuple[str, str, str]
 class Awaited(Enum):
     """What an order can wait for, apart from its plane, its children and the orders that it refers to."""
 
-    NAME = "another order of the plane is deleted, and releases its claims"
-    GRANT = "another order of the kind is deleted, on any plane, and releases its grant"
+    NAME = "an order of the plane is deleted that has one of its `Identity.names`"
+    GRANT = "an order of any plane is deleted that has one of its `Identity.names`"
     STORE = "the plane's store becomes Ready"
     CLIENT_CERTIFICATE = "the client certificate for OpenBao is issued"
     OPENBAO = "OpenBao responds again"

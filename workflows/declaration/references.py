@@ -12,6 +12,9 @@ from workflows.reconcile.observed import Body
 
 Spec = Mapping[str, Any]
 
+OWN_NAME = "/metadata/name"
+"""Stands for the source's own name among a reference's `fields`."""
+
 
 @dataclass(frozen=True)
 class Reference:
@@ -20,7 +23,7 @@ class Reference:
     Usually the source names its target, as `userRef` does. With `shared` or several `fields`, the targets are the
     orders with the same values instead, such as the role assignments with a credential's `userRef` and `projectRef`.
 
-    fields  the dotted paths in the source's spec
+    fields  the dotted paths in the source's spec, or `OWN_NAME`
     shared  the paths in the target's spec that must have the same values. With several `fields`, it defaults to them
     hold    the reason that a deleted target reports while a source exists; empty if its deletion does not wait
     noun    what the target is to the source, such as "project", for the message of a waiting deletion
@@ -30,6 +33,8 @@ class Reference:
     stay    with `only`, how long every target still waits after a source's own deletion
     child   the kind of the source's children that use the target. A source that was created during the target's
             deletion holds it only with such a child. Without this field, every source holds
+
+    `divided_by` narrows the events: two orders signal each other only if it returns the same text for both specs.
     """
 
     source: Kind
@@ -42,6 +47,7 @@ class Reference:
     shared: tuple[str, ...] = ()
     stay: timedelta = timedelta()
     child: Kind | None = None
+    divided_by: Callable[[Spec], str] = lambda _spec: ""
 
     @property
     def target_fields(self) -> tuple[str, ...]:
@@ -50,9 +56,9 @@ class Reference:
             return self.shared
         return self.fields if len(self.fields) > 1 else ()
 
-    def source_key(self, spec: Spec) -> tuple[str, ...]:
-        """Returns the values that a source with this spec refers to. They equal the `target_key` of its targets."""
-        return tuple(name_at(spec, path) for path in self.fields)
+    def source_key(self, name: str, spec: Spec) -> tuple[str, ...]:
+        """Returns the values that this source refers to. They equal the `target_key` of its targets."""
+        return tuple(name if path == OWN_NAME else name_at(spec, path) for path in self.fields)
 
     def target_key(self, name: str, spec: Spec) -> tuple[str, ...]:
         """Returns the values by which sources refer to this target: its name, or its `target_fields`."""

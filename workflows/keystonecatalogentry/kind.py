@@ -27,6 +27,7 @@ KIND = OrderKind(
         keeps=decide.keeps,
         ids=lambda status: {KORC_SERVICE: status.get("serviceID") or ""},
         claim=decide.reported_claim,
+        names=lambda _ref, spec: {KORC_SERVICE: spec.service_type},
     ),
     inspection=in_keystone(_READY),
     removal=Removal("remove_catalog_entry", (Delete(decide.CHILDREN), RELEASE_CLAIMS)),

@@ -27,6 +27,7 @@ KIND = OrderKind(
         marks=manifests.marks,
         ids=lambda status: {KORC_PROJECT: status.get("projectID") or ""},
         claim=manifests.reported_claim,
+        names=lambda ref, spec: {KORC_PROJECT: spec.effective_name(ref.name)},
     ),
     inspection=in_keystone(_READY),
     removal=Removal("remove_project", (REMOVE, RELEASE_CLAIMS)),

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from workflows.api.kinds import (
-    KORC_ROLE_ASSIGNMENT,
-)
+from workflows.api.kinds import KORC_ROLE_ASSIGNMENT, Kind
+from workflows.api.orders.keystoneroleassignment import KeystoneRoleAssignmentSpec
 from workflows.children.manifests import Manifests
+from workflows.declaration.references import Spec, name_at
 from workflows.keystone import membership
 from workflows.keystone.ids import reported_grant
 from workflows.keystone.provision import adoption
@@ -19,6 +19,21 @@ from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict
+
+
+def folded_group(spec: Spec) -> str:
+    """Returns one name for all spellings of the order's group, or an empty string for a user's role."""
+    return keystone_name_key(name_at(spec, "group"))
+
+
+def wanted_grant(ref: OrderRef, spec: KeystoneRoleAssignmentSpec) -> dict[Kind, str]:
+    """Returns the role and its holder. The project is left out, because orders can name one project differently."""
+    holder = ""
+    if spec.group is not None:
+        holder = spec.group.name
+    elif spec.user_ref is not None:
+        holder = f"{ref.namespace}/{spec.user_ref.name}"
+    return {KORC_ROLE_ASSIGNMENT: f"{keystone_name_key(spec.role)} of {holder}"}
 
 
 def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:

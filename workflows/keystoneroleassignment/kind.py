@@ -11,7 +11,7 @@ from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Cutoff, D
 from workflows.keystone.declared import FOR_RESOURCES
 from workflows.keystone.membership import REFERENCED_BY_ASSIGNMENTS as HOLD
 from workflows.keystone.resync.declared import in_keystone
-from workflows.keystoneroleassignment import decide, manifests, reasons
+from workflows.keystoneroleassignment import decide, duplicates, manifests, reasons
 
 _RESOURCE = kinds.KEYSTONE_ROLE_ASSIGNMENT
 _GRANT = kinds.KORC_ROLE_ASSIGNMENT
@@ -37,12 +37,11 @@ KIND = OrderKind(
             child=_GRANT,
         ),
         Reference(_RESOURCE, ("projectRef",), kinds.KEYSTONE_PROJECT, HOLD, "project", child=_GRANT),
-        # The orders for groups have no user, so those of one project are all siblings.
-        Reference(_RESOURCE, ("userRef", "projectRef"), _RESOURCE, "", "siblings"),
+        Reference(_RESOURCE, ("userRef", "projectRef"), _RESOURCE, "", "siblings", divided_by=duplicates.folded_group),
     ),
     steps=(ASSIGN,),
     children=decide.CHILDREN,
-    identity=Identity(marks=manifests.marks, claim=own_claim),
+    identity=Identity(marks=manifests.marks, claim=own_claim, names=duplicates.wanted_grant),
     inspection=in_keystone(_READY),
     removal=Removal("remove_assignment", (SETTLE_CLAIM, Delete(decide.CHILDREN), RELEASE_CLAIMS)),
     cutoffs=(WITHDRAW_ROLE,),

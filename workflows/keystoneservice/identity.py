@@ -16,7 +16,7 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
-from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus
+from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone.provision.adoption import is_interim
 from workflows.keystone.teardown.users_login import LOGIN
@@ -25,6 +25,7 @@ from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins.passwords import STEM
 from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.order import OrderRef
 
 # The suffixes of the children that are removed together. One that ends in `-` or `-v` stands for all that begin so.
 _WITH_SERVICE = ("service", "endpoint-", "region-ep-")
@@ -108,6 +109,18 @@ def reported_ids(status: Mapping[str, Any]) -> dict[Kind, str]:
     catalog = CatalogStatus.model_validate(status.get("catalog") or {})
     account = AccountStatus.model_validate(status.get("account") or {})
     return {KORC_SERVICE: catalog.service_id, KORC_USER: account.user_id, KORC_PROJECT: account.project_id}
+
+
+def wanted_names(ref: OrderRef, spec: KeystoneServiceSpec) -> dict[Kind, str]:
+    """Returns the service's type, and the names of the user and of a project that the order creates."""
+    names = {}
+    if spec.catalog is not None:
+        names[KORC_SERVICE] = spec.catalog.service_type
+    if spec.account is not None:
+        names[KORC_USER] = spec.account.effective_user(ref.name)
+        if spec.account.project.create:
+            names[KORC_PROJECT] = spec.account.project.name
+    return names
 
 
 def cited_ids(status: Mapping[str, Any]) -> frozenset[str]:

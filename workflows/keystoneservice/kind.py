@@ -64,6 +64,7 @@ KIND = OrderKind(
         keeps=lambda ref, order: sweep.keeps(ref, KeystoneServiceSpec.model_validate(order.spec)),
         ids=identity.reported_ids,
         cites=identity.cited_ids,
+        names=identity.wanted_names,
     ),
     inspection=in_keystone(_ACCOUNT, catalog=_CATALOG, serves=unserved.could_make),
     removal=Removal("remove_registration", (AWAIT_CONSUMERS, Delete(sweep.ALL), RELEASE_CLAIMS), when_frozen=True),

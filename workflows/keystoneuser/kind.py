@@ -48,6 +48,7 @@ KIND = OrderKind(
         marks=manifests.marks,
         ids=lambda status: {kinds.KORC_USER: status.get("userID") or ""},
         claim=manifests.reported_claim,
+        names=lambda ref, spec: {kinds.KORC_USER: spec.effective_name(ref.name)},
     ),
     inspection=in_keystone(_USER),
     removal=Removal("remove_user", (AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS)),

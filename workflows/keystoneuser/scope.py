@@ -10,18 +10,25 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER
-from workflows.declaration.references import Reference
+from workflows.declaration.references import OWN_NAME, Reference
 from workflows.delivery.backup import DELIVERY_READY
 from workflows.keystone import membership
 from workflows.reconcile.observed import Body
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
-_FIELDS = ("secret.projectRef",)
+_PROJECT = "secret.projectRef"
 
 REFERENCES = (
-    Reference(KEYSTONE_USER, _FIELDS, KEYSTONE_PROJECT, hold="", noun="project"),
-    Reference(KEYSTONE_USER, _FIELDS, KEYSTONE_ROLE_ASSIGNMENT, hold="", noun="role", shared=("projectRef",)),
+    Reference(KEYSTONE_USER, (_PROJECT,), KEYSTONE_PROJECT, hold="", noun="project"),
+    Reference(
+        KEYSTONE_USER,
+        (OWN_NAME, _PROJECT),
+        KEYSTONE_ROLE_ASSIGNMENT,
+        hold="",
+        noun="role",
+        shared=("userRef", "projectRef"),
+    ),
 )
 """Neither delays the deletion of its target. The role assignment refers to the user too, so both would wait."""
 
@@ -43,7 +50,7 @@ class ProjectScope:
 def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequence[Body]]) -> ProjectScope:
     """Checks that the KeystoneProject `name` is ready, and that the user has a role on it.
 
-    references  that KeystoneProject under "project", and all KeystoneRoleAssignments on it under "role"
+    references  that KeystoneProject under "project", and the user's KeystoneRoleAssignments on it under "role"
     """
     refused = membership.check_reference(DELIVERY_READY, inputs, "project", name, references["project"], by_name=True)
     if refused and refused.reason != membership.WAITING_FOR_PROJECT:
@@ -56,7 +63,7 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
     if refused:
         return ProjectScope(project, domain, refused)
 
-    roles = [role for role in references["role"] if role["spec"].get("userRef", {}).get("name") == inputs.ref.name]
+    roles = references["role"]
     if not membership.granted(roles):
         message = (
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of this user on"

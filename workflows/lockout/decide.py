@@ -69,7 +69,7 @@ class TenantOrder:
     def needs(self) -> set[str]:
         """The titles of the orders that its spec names, such as its user."""
         named = (reference for reference in self.kind.references if not reference.target_fields)
-        return {f"{reference.target.kind} {reference.source_key(self.spec)[0]}" for reference in named}
+        return {f"{reference.target.kind} {reference.source_key(self.ref.name, self.spec)[0]}" for reference in named}
 
     @property
     def version(self) -> str:

@@ -34,7 +34,11 @@ KIND = OrderKind(
     plane=PLANE_USE,
     steps=(PROVISION, DELIVER),
     children=(*removal.CHILDREN, Children(kinds.SECRET)),
-    identity=Identity(marks=manifests.marks, claim=manifests.reported_claim),
+    identity=Identity(
+        marks=manifests.marks,
+        claim=manifests.reported_claim,
+        names=lambda ref, spec: {kinds.DATABASE: spec.effective_name(ref.name)},
+    ),
     removal=Removal(
         "remove_database",
         (REVOKE_USERS, STOP_FETCHING, REMOVE_SCHEMA, Delete((DELIVERED_SECRET,)), DELETE_LEFTOVERS),

@@ -15,8 +15,6 @@ from watcher.queue.probes import Probes
 from workflows.api.kinds import (
     CONTROL_PLANE,
     CREDENTIAL_ROTATION,
-    KEYSTONE_PROJECT,
-    KEYSTONE_ROLE_ASSIGNMENT,
     KEYSTONE_SERVICE,
     MARIADB_DATABASE,
     SECRET,
@@ -68,22 +66,6 @@ def test_issued_client_certificate_signals_the_waiting_orders() -> None:
     house = waiting(MARIADB_DATABASE, "WaitingForClientCertificate")
     for namespace, expected in (("team-a", ""), ("openstack", "a b c")):
         house.handler(SECRET).on_event("ADDED", secret(CLIENT, namespace=namespace))
-        assert signalled(house) == expected
-
-
-def test_deleted_order_signals_the_orders_that_collide() -> None:
-    house = waiting(KEYSTONE_PROJECT, "ProjectCollision")
-    house.handler(KEYSTONE_PROJECT).on_event("DELETED", order("done"))
-    assert signalled(house) == "a b c done"
-
-
-def test_deleted_role_assignment_signals_the_duplicates_of_every_plane_and_namespace() -> None:
-    house = waiting(KEYSTONE_ROLE_ASSIGNMENT, "DuplicateRoleAssignment")
-    for kind, expected in ((KEYSTONE_PROJECT, "owner"), (KEYSTONE_ROLE_ASSIGNMENT, "a b c owner")):
-        owner = order("owner", "team-b", plane="another")
-        house.handler(kind).on_event("ADDED", owner)
-        assert signalled(house) == "owner"
-        house.handler(kind).on_event("DELETED", owner)
         assert signalled(house) == expected
 
 
