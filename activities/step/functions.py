@@ -3,7 +3,8 @@
     @implements(kind.PROVISION)
     async def provision_project(ctx: StepContext) -> Decision: ...
 
-The declaration's type fixes the function's signature, which the type checker verifies.
+The declaration's type fixes the function's signature, which the type checker verifies. `activities.step.runner`
+registers each step with Temporal under its declared name, so no step has an `@activity.defn` of its own.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Runs the stages of a deleted order's removal.
+"""Runs the stages of a deleted order's removal, which compensates its steps.
+
+`remove` is the body of every kind's removal activity, such as `remove_registration` and `remove_user`.
 
 References from other orders hold the whole removal. After that, each stage waits for the one before, unless that
 returns `blocks=False`. If the ControlPlane is gone, the controllers have no credentials left, so each stage runs once

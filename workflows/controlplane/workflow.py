@@ -13,6 +13,15 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class ControlPlane(Serving):
+    """Serves a plane that no other operator serves. It has no teardown.
+
+    Each reconciliation runs these activities between `admit` and `report`:
+
+    provision_plane       writes the secret stores
+    probe_plane           then writes the admin's login for K-ORC, and checks that Keystone accepts it
+    check_plane_database  checks OpenBao's connection to the MariaDB instead, on a plane without a Keystone
+    """
+
     kind = KIND
 
     @workflow.run

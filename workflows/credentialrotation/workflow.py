@@ -13,6 +13,13 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class CredentialRotation(Serving):
+    """Carries out one rotation. It makes no children, and so has no teardown.
+
+    Each reconciliation runs this activity between `admit` and `report`:
+
+    rotate_credential  requests the next credential, and waits for its delivery
+    """
+
     kind = KIND
 
     @workflow.run

@@ -13,6 +13,14 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneApplicationCredentialTeardown(Teardown):
+    """Compensates the order's steps. The finalizer stays until the activity `remove_credential` has done all this:
+
+    1. Deletes the delivered Secret, and waits up to ten minutes for K-ORC objects that log in with it.
+    2. Revokes the credentials, and has Keystone confirm that.
+    3. Deletes the backup and the other children.
+    4. Releases the claims.
+    """
+
     kind = KIND
 
     @workflow.run

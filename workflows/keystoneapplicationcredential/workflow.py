@@ -13,6 +13,14 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneApplicationCredential(Rotating):
+    """Keeps a valid application credential in the order's Secret.
+
+    Each reconciliation runs these activities between `admit` and `report`:
+
+    provision_credential  creates each generation, and revokes the previous one after its grace period
+    deliver_credential    then writes the Secret, and its backup if the plane has a store
+    """
+
     kind = KIND
 
     @workflow.run

@@ -13,6 +13,13 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneCatalogEntry(Serving):
+    """Keeps a service and its endpoints in the catalog.
+
+    Each reconciliation runs this activity between `admit` and `report`:
+
+    provision_catalog_entry  probes and claims type and name, then creates the Service and its Endpoints
+    """
+
     kind = KIND
 
     @workflow.run

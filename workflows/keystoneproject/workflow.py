@@ -13,6 +13,13 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneProject(Serving):
+    """Keeps a project in Keystone.
+
+    Each reconciliation runs this activity between `admit` and `report`:
+
+    provision_project  probes and claims the name and creates the Project, or imports an existing project
+    """
+
     kind = KIND
 
     @workflow.run

@@ -13,6 +13,13 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneRoleAssignment(Serving):
+    """Keeps one role of a user or a group on a project.
+
+    Each reconciliation runs this activity between `admit` and `report`:
+
+    assign_role  imports the role and any group, claims the grant, and creates the RoleAssignment
+    """
+
     kind = KIND
 
     @workflow.run

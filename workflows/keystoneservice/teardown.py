@@ -13,6 +13,13 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneServiceTeardown(Teardown):
+    """Compensates the order's steps. The finalizer stays until the activity `remove_registration` has done all this:
+
+    1. Deletes the delivered Secret, and waits up to ten minutes for K-ORC objects that log in with it.
+    2. Deletes the children in `sweep.ALL`: credentials, roles, catalog, User, Project, delivery and passwords.
+    3. Releases the claims.
+    """
+
     kind = KIND
 
     @workflow.run

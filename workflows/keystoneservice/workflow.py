@@ -19,7 +19,15 @@ __all__ = ["KeystoneService", "Rotated"]
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneService(Rotating):
-    """Keeps the order's catalog entry and account as declared."""
+    """Keeps the order's catalog entry and account as declared.
+
+    Each reconciliation runs these activities between `admit` and `report`:
+
+    provision_catalog             creates the Service and its Endpoints, side by side with the other steps
+    provision_account             creates the Project, the password, the User and its RoleAssignments
+    provision_account_credential  then creates an application credential, if the account uses one
+    publish_account               then delivers the login through OpenBao to the Secret `<name>-credentials`
+    """
 
     kind = KIND
 

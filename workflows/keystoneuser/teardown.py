@@ -13,6 +13,13 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneUserTeardown(Teardown):
+    """Compensates the order's steps. The finalizer stays until the activity `remove_user` has done all this:
+
+    1. Deletes the delivered Secret, and waits up to ten minutes for K-ORC objects that log in with it.
+    2. Deletes the backup, the User and the passwords.
+    3. Releases the claims.
+    """
+
     kind = KIND
 
     @workflow.run

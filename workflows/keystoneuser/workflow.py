@@ -13,6 +13,14 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneUser(Rotating):
+    """Keeps a user in Keystone, and its password in the order's Secret.
+
+    Each reconciliation runs these activities between `admit` and `report`:
+
+    provision_user    probes and claims the name, creates password and User, and rotates the password
+    deliver_password  then writes the Secret, and its backup if the plane has a store
+    """
+
     kind = KIND
 
     @workflow.run

@@ -13,6 +13,14 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class MariaDBDatabaseTeardown(Teardown):
+    """Compensates the order's steps. The finalizer stays until the activity `remove_database` has done all this:
+
+    1. Revokes the logins in OpenBao, closes their connections, and deletes the role.
+    2. Deletes the ExternalSecret.
+    3. Deletes generator and Database. With the policy Delete, it drops the schema and releases its claim.
+    4. Deletes the delivered Secret, and any child that is left.
+    """
+
     kind = KIND
 
     @workflow.run

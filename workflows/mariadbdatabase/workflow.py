@@ -13,6 +13,14 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class MariaDBDatabase(Serving):
+    """Keeps a schema on the plane's MariaDB, and a login for it in the order's Secret.
+
+    Each reconciliation runs these activities between `admit` and `report`:
+
+    provision_database  claims and creates the schema, writes OpenBao's role, and has a login fetched
+    deliver_database    then writes that login into the Secret
+    """
+
     kind = KIND
 
     @workflow.run

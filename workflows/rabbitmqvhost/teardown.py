@@ -13,6 +13,14 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class RabbitMQVhostTeardown(Teardown):
+    """Compensates the order's steps. The finalizer stays until the activity `remove_vhost` has done all this:
+
+    1. Removes the users from the broker.
+    2. Deletes the backup, and then the passwords and the delivered Secret.
+    3. Deletes the Vhost. The order's policy decides whether the broker keeps it.
+    4. Releases the claims.
+    """
+
     kind = KIND
 
     @workflow.run

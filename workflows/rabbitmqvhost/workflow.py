@@ -13,6 +13,14 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class RabbitMQVhost(Rotating):
+    """Keeps a vhost on the plane's broker, and a login for it in the order's Secret.
+
+    Each reconciliation runs these activities between `admit` and `report`:
+
+    provision_vhost  creates the Vhost, and a User and a Permission for each generation
+    deliver_vhost    then writes the Secret, and its backup if the plane has a store
+    """
+
     kind = KIND
 
     @workflow.run

@@ -144,3 +144,11 @@ async def test_kind_without_plane_finalizer_or_own_conditions_is_admitted_report
 def test_declared_step_without_a_function_raises_an_error_at_startup() -> None:
     with pytest.raises(ValueError, match="Request: no function"):
         StepRunner(Clusters(FakeApiServer(), ""), OpenBao(), Registry(SimpleNamespace(kind=REQUESTS)), Functions())
+
+
+@pytest.mark.parametrize("workflow", REGISTRY.workflows)
+def test_docstring_of_a_workflow_names_its_activities(workflow):
+    kind = workflow.kind
+    is_teardown = workflow.__name__.endswith("Teardown")
+    activities = [kind.removal.name] if is_teardown else [step.name for step in kind.steps]
+    assert [name for name in activities if name not in workflow.__doc__] == []
