@@ -22,7 +22,7 @@ from workflows.keystone.membership import WAITING_FOR_ORDER
 from workflows.reconcile.order import OrderRef
 
 
-class Wait(Enum):
+class Deferral(Enum):
     """Why an order's signal is put off.
 
     TURN     the orders that it needs are being worked on
@@ -114,7 +114,7 @@ class References:
             linked.update(target for targets in self._targets(ref) for target in targets if self._is_leaving(target))
         return linked - {ref}
 
-    def wait_of(self, ref: OrderRef) -> Wait | None:
+    def wait_of(self, ref: OrderRef) -> Deferral | None:
         """Returns why an existing order cannot go on yet, or None if it may be able to."""
         if ref not in self._states:
             return None
@@ -124,29 +124,29 @@ class References:
         if phase is _Phase.WAITING:
             return self._wait_for_targets(ref)
         if any(self._is_leaving(target) for targets in self._targets(ref) for target in targets):
-            return Wait.BLOCKED  # it is probably deleted next
+            return Deferral.BLOCKED  # it is probably deleted next
         return None
 
-    def _wait_for_holders(self, ref: OrderRef) -> Wait | None:
+    def _wait_for_holders(self, ref: OrderRef) -> Deferral | None:
         wait = None
         for holder in self._holders(ref):
             if not self._is_leaving(holder):
-                return Wait.BLOCKED
-            wait = Wait.TURN
+                return Deferral.BLOCKED
+            wait = Deferral.TURN
         return wait
 
-    def _wait_for_targets(self, ref: OrderRef) -> Wait | None:
+    def _wait_for_targets(self, ref: OrderRef) -> Deferral | None:
         wait = None
         for targets in self._targets(ref):
             if not targets:
-                return Wait.BLOCKED
+                return Deferral.BLOCKED
             for target in targets:
                 state = self._states[target]
                 if state.phase is _Phase.USABLE:
                     continue
                 if state.phase is _Phase.DELETING or not state.in_progress:
-                    return Wait.BLOCKED
-                wait = Wait.TURN
+                    return Deferral.BLOCKED
+                wait = Deferral.TURN
         return wait
 
     def _targets(self, ref: OrderRef) -> Iterator[set[OrderRef]]:

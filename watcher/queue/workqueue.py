@@ -27,7 +27,7 @@ from dataclasses import dataclass, field
 
 from watcher import metrics
 from watcher.index.orders import Index
-from watcher.index.references import Wait
+from watcher.index.references import Deferral
 from watcher.queue.backlog import Backlog, Turns
 from watcher.queue.signals import NotAccepted, Signaller
 from workflows.reconcile.order import TURN_SECONDS, OrderRef
@@ -50,8 +50,8 @@ class Rates:
     fold_child  that interval for events of children; longer, as a signal costs four history events and a workflow task
     hold        the longest time that events of children are held back while their order has no current status
     turn        the longest time that a signal is put off for other orders. After it, the order reports its wait
-    blocked     that time for `Wait.BLOCKED`
-    gone        that time for `Wait.GONE`
+    blocked     that time for `Deferral.BLOCKED`
+    gone        that time for `Deferral.GONE`
     per_second  signals per second in total, with a burst of one second's worth
     cold        signals per second to converged orders at a cold start
     """
@@ -89,7 +89,7 @@ class _Signal:
     irrelevant_when_ready: bool = True
     unhealthy: set[Hashable] = field(default_factory=set)
     may_wait: bool = True
-    wait: Wait | None = None
+    wait: Deferral | None = None
     wait_ends: float = 0.0
     attempts: int = 0
     refused_at: float = 0.0
@@ -261,11 +261,13 @@ class WorkQueue:
         """Records what the signal waits for now. Each new cause has its own time, within `Rates.turn` in all."""
         wait = None
         if signal.may_wait and not signal.attempts:
-            wait = self._index.links.wait_of(ref) if ref in self._index else Wait.GONE
+            wait = self._index.links.wait_of(ref) if ref in self._index else Deferral.GONE
         if wait is signal.wait:
             return
         rates = self._rates
-        seconds = {None: 0.0, Wait.TURN: rates.turn, Wait.BLOCKED: rates.blocked, Wait.GONE: rates.gone}[wait]
+        seconds = {None: 0.0, Deferral.TURN: rates.turn, Deferral.BLOCKED: rates.blocked, Deferral.GONE: rates.gone}[
+            wait
+        ]
         signal.wait = wait
         signal.wait_ends = min(time.monotonic() + seconds, signal.since + rates.turn)
 

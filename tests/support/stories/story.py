@@ -27,7 +27,7 @@ from tests.support.stories.real import RealServer
 from tests.support.stories.resyncs import Resyncs
 from tests.support.stories.revocations import Revocations
 from tests.support.world import REGISTRATIONS, World
-from worker.cli.restore.inventory import Inventory
+from worker.cli.restore.inventory import RestoredObjects
 from worker.cli.restore.restore import prepare
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, Kind
@@ -312,7 +312,7 @@ class Story:
         """Runs the command `after-restore`, unless the story plays a restore without it."""
         self.was_restored = True
         if left_out.RESTORED_WITHOUT_COMMAND in self.left_out:
-            return await prepare(self.admin, await Inventory.read(self.admin), **options)
+            return await prepare(self.admin, await RestoredObjects.read(self.admin), **options)
         return None
 
     async def restore_missing(self) -> bool:

@@ -24,7 +24,7 @@ from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 
-class Inventory:
+class RestoredObjects:
     """K-ORC's objects, the broker's Users and the Secrets beside them, as they were before the first write."""
 
     def __init__(self, children: Sequence[Child], leases: Sequence[Child]) -> None:

@@ -43,7 +43,7 @@ class Entry(Model):
     command: str = ""
 
 
-class Report(Model):
+class RestoreReport(Model):
     """The result of the command.
 
     replaced    projects that K-ORC had replaced, because it was started before the command
@@ -97,7 +97,7 @@ def progress(total: int) -> Iterator[Callable[[], None]]:
     yield advance
 
 
-def print_text(report: Report) -> None:
+def print_text(report: RestoreReport) -> None:
     out = show.console()
     changes = report.changes
     out.print(f"Checked {report.objects} objects. {'Would change' if report.dry_run else 'Changed'}:")
@@ -138,7 +138,7 @@ def _print_entries(out: Console, title: str, entries: Sequence[Entry]) -> None:
             out.print("   ", show.styled(each.command))
 
 
-def _next_step(report: Report) -> str:
+def _next_step(report: RestoreReport) -> str:
     if report.without_id or report.failed:
         return "Then run this command again, before you start K-ORC."
     if report.dry_run:

@@ -17,7 +17,7 @@ from worker.cli.errors import NotDone, complain
 from worker.cli.reach import Reach
 from worker.cli.reads import in_batches
 from worker.cli.restore import finalizers, installation, logins, report, statuses
-from worker.cli.restore.inventory import Inventory
+from worker.cli.restore.inventory import RestoredObjects
 from workflows.api.child import Child
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystone import ids
@@ -36,7 +36,7 @@ _KEPT_PASSWORDS = (
 async def run(reach: Reach, *, dry_run: bool, keep_passwords: bool, output: str) -> int:
     cluster = (await reach.clusters()).management
     await _check_stopped(cluster, reach.settings.operator_namespace, dry_run=dry_run)
-    inventory = await Inventory.read(cluster)
+    inventory = await RestoredObjects.read(cluster)
     if not inventory.children and not (await cluster.list(CONTROL_PLANE, metadata_only=True))["items"]:
         raise NotDone(
             "this cluster has no ControlPlane, and no children of orders. Restore the planes' namespaces first"
@@ -65,8 +65,8 @@ async def _check_stopped(cluster: Cluster, namespace: str, *, dry_run: bool) -> 
 
 
 async def prepare(
-    cluster: Cluster, inventory: Inventory, *, dry_run: bool = False, keep_passwords: bool = False
-) -> report.Report:
+    cluster: Cluster, inventory: RestoredObjects, *, dry_run: bool = False, keep_passwords: bool = False
+) -> report.RestoreReport:
     """Repairs every child. A refused write is reported, and does not stop the others."""
     repairs: Repairs = [
         ("logins", logins.withdrawing_login),
@@ -93,7 +93,7 @@ async def prepare(
 
     with report.progress(len(children)) as advance:
         await in_batches(map(repair, children))
-    return report.Report(
+    return report.RestoreReport(
         dry_run=dry_run,
         objects=len(children),
         changes=report.Changes(**counts),

@@ -8,7 +8,7 @@ not do, because K-ORC's next apply would then drop the id.
 from __future__ import annotations
 
 from activities.clients.kube.cluster import Object
-from worker.cli.restore.inventory import Inventory, order_of
+from worker.cli.restore.inventory import RestoredObjects, order_of
 from workflows.api import kinds
 from workflows.api.child import Child
 from workflows.api.meta import find
@@ -28,7 +28,7 @@ _INTERRUPTED = "a backup was taken before K-ORC had finished an update"
 _LOCKED_OUT = "restored from a backup of a revoked namespace"
 
 
-def restoring(child: Child, inventory: Inventory) -> Object | None:
+def restoring(child: Child, inventory: RestoredObjects) -> Object | None:
     """Returns the patch of the child's status, or None if the status stays as it is."""
     if not _is_in_use(child):
         return None
@@ -45,7 +45,7 @@ def restoring(child: Child, inventory: Inventory) -> Object | None:
     return {"status": status} if status else None
 
 
-def lacks_id(child: Child, inventory: Inventory) -> bool:
+def lacks_id(child: Child, inventory: RestoredObjects) -> bool:
     """True if the backup has no id for a project, user, service or endpoint that needs one.
 
     K-ORC would then search by name or URL, and could adopt a foreign resource or create a second one. A child with an
@@ -56,7 +56,7 @@ def lacks_id(child: Child, inventory: Inventory) -> bool:
     return not ids.has_interim_name(child) and not inventory.id_of(child)
 
 
-def is_unfinished(child: Child, inventory: Inventory) -> bool:
+def is_unfinished(child: Child, inventory: RestoredObjects) -> bool:
     """True if the backup does not show that the child's user, service or grant was finished. K-ORC goes on with it."""
     if not _is_in_use(child) or not adoption.is_managed(child):
         return False
@@ -74,7 +74,7 @@ def _is_updated(child: Child) -> bool:
     return child.kind in adoption.UPDATED and adoption.is_managed(child)
 
 
-def _of_assignment(assignment: Child, inventory: Inventory) -> Object | None:
+def _of_assignment(assignment: Child, inventory: RestoredObjects) -> Object | None:
     grant = inventory.grant_of(assignment)
     if grant is None or (korc.idle(assignment) and grant == ids.reported_grant(assignment)):
         return None
@@ -83,14 +83,14 @@ def _of_assignment(assignment: Child, inventory: Inventory) -> Object | None:
     return {"resource": resource, "conditions": _conditions(assignment)}
 
 
-def _of_import(child: Child, inventory: Inventory) -> Object | None:
+def _of_import(child: Child, inventory: RestoredObjects) -> Object | None:
     if korc.idle(child) or not _had_succeeded(child):
         return None
     resource = child.status.resource or {"name": korc.import_filter(child).get("name")}
     return {"id": inventory.id_of(child), "resource": resource, "conditions": _conditions(child)}
 
 
-def _of_managed(child: Child, inventory: Inventory) -> Object | None:
+def _of_managed(child: Child, inventory: RestoredObjects) -> Object | None:
     id_ = inventory.id_of(child)
     declared = _as_declared(child, inventory)
     is_skipped = korc.idle(child) and child.status.id == id_
@@ -136,7 +136,7 @@ def _for_korc_to_disable(child: Child, id_: str) -> Object | None:
     return {"id": id_, "resource": resource, "conditions": None}
 
 
-def _as_declared(child: Child, inventory: Inventory) -> Object:
+def _as_declared(child: Child, inventory: RestoredObjects) -> Object:
     """Returns the `status.resource` of a child whose resource matches its spec."""
     declared = korc.declared_resource(child)
     resource = {field: declared[field] for field in _REPORTED_FIELDS if declared.get(field)}

@@ -19,7 +19,7 @@ _OTHER_ADDRESS = "If that address works only inside the cluster, name another wi
 
 
 @dataclass(frozen=True)
-class Login:
+class TeamLogin:
     """One generation of the team's credential.
 
     data      of its Secret, in base64

@@ -15,14 +15,14 @@ from worker.cli.act import rotate
 from worker.cli.errors import NotDone, complain, plain
 from worker.cli.keystone import config
 from worker.cli.reach import Reach, cause
-from worker.cli.selftest.logins import Login
+from worker.cli.selftest.logins import TeamLogin
 from worker.cli.selftest.team import LABEL, Team
 from workflows.api.meta import Model
 
 _INTERRUPTED = 130
 
 
-class Step(Model):
+class StepResult(Model):
     """The result of one step. `remedy` is empty if it has passed, or if `message` has the remedy."""
 
     name: str
@@ -37,7 +37,7 @@ class SelfTested(Model):
 
     passed: bool
     team: str
-    steps: tuple[Step, ...]
+    steps: tuple[StepResult, ...]
     left: tuple[str, ...]
 
 
@@ -50,7 +50,7 @@ class _Test:
         self._roles = roles
         self._auth_url = auth_url
         self._seconds = seconds
-        self._logins: list[Login] = []
+        self._logins: list[TeamLogin] = []
 
     async def order(self) -> str:
         await self._team.order(self._seconds)
@@ -58,7 +58,7 @@ class _Test:
 
     async def log_in(self) -> str:
         data = await credentials.delivered(self._reach, self._team.credential)
-        login = Login(data, self._team.name, self._auth_url)
+        login = TeamLogin(data, self._team.name, self._auth_url)
         token = await login.token()
         if token.project_name != self._team.name:
             raise NotDone(f"the token is for the project {token.project_name!r}, and not for {self._team.name}")
@@ -89,7 +89,7 @@ class _Report:
     """Runs steps and collects their results. With `prints`, each result is printed at once."""
 
     def __init__(self, *, prints: bool) -> None:
-        self.steps: list[Step] = []
+        self.steps: list[StepResult] = []
         self.is_interrupted = False
         self._prints = prints
 
@@ -117,7 +117,7 @@ class _Report:
         except Exception as error:
             message = cause(error)
         seconds = round(time.monotonic() - began, 1)
-        step = Step(name=name, passed=passed, seconds=seconds, message=message, remedy=" ".join(advice))
+        step = StepResult(name=name, passed=passed, seconds=seconds, message=message, remedy=" ".join(advice))
         self.steps.append(step)
         if self._prints:
             _print(step)
@@ -130,7 +130,7 @@ class _Report:
             complain("deleting the team first. A second Ctrl-C may leave its orders behind")
 
 
-def _print(step: Step) -> None:
+def _print(step: StepResult) -> None:
     columns = f"{'ok' if step.passed else 'fail':<6}{step.name:<8}{step.seconds:>5.1f} s  "
     print(columns + plain(step.message), flush=True)
     if step.remedy:
