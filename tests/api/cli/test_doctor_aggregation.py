@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from tests.support.world import World
-from worker.cli.doctor import aggregation
 from worker.cli.doctor.check import CheckState
+from worker.cli.doctor.installation import aggregation
 from workflows.api.kinds import KORC_GROUP
 
 TO_EDIT = "rbac.authorization.k8s.io/aggregate-to-edit"

@@ -10,8 +10,8 @@ from activities.clients.kube.cluster import Cluster, Object
 from tests.api.cli.test_verbs import cli
 from tests.support.command_line import Output
 from tests.support.world import TARGET, World
-from worker.cli.doctor import planes
 from worker.cli.doctor.check import Check, CheckState
+from worker.cli.doctor.plane import planes
 from worker.cli.plane.consents import Consents
 from workflows.api.controlplane import MOST_NAMESPACES
 from workflows.api.kinds import CONTROL_PLANE, SECRET

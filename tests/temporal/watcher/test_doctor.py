@@ -9,7 +9,7 @@ import pytest
 from tests.support.waiting import until
 from tests.support.watcher.objects import ref
 from watcher.queue.signals import TemporalSignaller
-from worker.cli.doctor.temporal import runs_of
+from worker.cli.doctor.installation.temporal import runs_of
 from worker.cli.orders import Listed, Order
 from workflows.lockout import contract
 

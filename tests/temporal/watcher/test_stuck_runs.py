@@ -21,7 +21,7 @@ from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue import stuck
 from watcher.queue.signals import TemporalSignaller
-from worker.cli.doctor import temporal as doctor
+from worker.cli.doctor.installation import temporal as doctor
 from worker.cli.explain.runs import run_of
 from workflows.registry import REGISTRY
 from workflows.run import search

@@ -8,7 +8,7 @@ import pytest
 
 from worker.cli import lookup
 from worker.cli.arguments import Goal, OrderName, Selection
-from worker.cli.doctor import planes
+from worker.cli.doctor.plane import planes
 from worker.cli.errors import NotDone
 from worker.cli.explain.remedies import remedy
 from worker.cli.listing import selecting

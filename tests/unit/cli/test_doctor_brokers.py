@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 
-from worker.cli.doctor import brokers
+from worker.cli.doctor.plane import brokers
 from worker.cli.orders import order_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import RABBITMQ_VHOST, SECRET

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.support.world import definition
-from worker.cli.doctor import definitions
+from worker.cli.doctor.installation import definitions
 
 
 @pytest.mark.parametrize("dropped", [(), ("deletionPolicy",), ("deletionPolicy", "existing")])

@@ -8,7 +8,7 @@ import yaml
 from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support.pages import blocks
-from worker.cli.doctor import spelling
+from worker.cli.doctor.plane import spelling
 
 (EXAMPLE, *_) = blocks(ROOT / "docs" / "kinds" / "controlplane.md", "yaml")
 

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from rich.console import Console
 
-from worker.cli.doctor import leftovers, systems
 from worker.cli.doctor.check import Diagnosis
 from worker.cli.doctor.doctor import print_report
+from worker.cli.doctor.orders import leftovers, systems
 from worker.cli.orders import order_of
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from worker.cli.act.rotate import RotationResult, exit_code
-from worker.cli.doctor import waits
+from worker.cli.doctor.orders import waits
 from worker.cli.orders import Order, missed_turn, order_of
 from workflows.api.requests import ROTATE
 from workflows.registry import REGISTRY

@@ -26,7 +26,7 @@ from worker.cli import kubeconfig, orders
 from worker.cli.__main__ import main
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
-from worker.cli.doctor.rights import Right, needed_at_home, needed_on_target
+from worker.cli.doctor.installation.rights import Right, needed_at_home, needed_on_target
 from worker.cli.explain import children, printing, remedies, report, runs
 from worker.cli.listing import listing
 from worker.cli.reach import Reach, settings

@@ -11,7 +11,7 @@ from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import reported
 from tests.support.things import conflict
 from worker.cli import orders
-from worker.cli.doctor import ready_orders
+from worker.cli.doctor.orders import ready_orders
 from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

@@ -16,7 +16,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
-from worker.cli.doctor import lockouts as doctor
+from worker.cli.doctor.orders import lockouts as doctor
 from worker.cli.errors import NotDone
 from worker.cli.revoke import revoke
 from workflows.api.controlplane import PAUSED

@@ -18,8 +18,8 @@ from worker.cli.audit import compare, imports, keystone, openbao, resync
 from worker.cli.audit.finding import Audited, AuditFinding, Compared, Problem
 from worker.cli.audit.inventory import Inventory, labelled_as, read_inventory
 from worker.cli.audit.keystone import Accepted
-from worker.cli.doctor import leftovers
 from worker.cli.doctor.check import CheckState
+from worker.cli.doctor.orders import leftovers
 from worker.cli.errors import NotDone, complain
 from worker.cli.keystone import config, stored
 from worker.cli.keystone.config import AdminCloud

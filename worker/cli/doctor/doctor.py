@@ -16,23 +16,11 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.cli import orders, show
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.doctor import (
-    aggregation,
-    leftovers,
-    lockouts,
-    management,
-    own_temporal,
-    planes,
-    ready_orders,
-    rights,
-    systems,
-    targets,
-    temporal,
-    tenants,
-    versions,
-    waits,
-)
+from worker.cli.doctor import tenants, versions
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, CheckState, Diagnosis, fail, guarded, ok, skip, warn
+from worker.cli.doctor.installation import aggregation, management, own_temporal, rights, targets, temporal
+from worker.cli.doctor.orders import leftovers, lockouts, ready_orders, systems, waits
+from worker.cli.doctor.plane import planes
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
 from worker.runtime.installation import Installation

@@ -1,7 +1,7 @@
 """Decides on a managed child for which K-ORC could adopt an existing resource: probe, claim, then create.
 
 A child is created so that K-ORC cannot adopt anything for it (`workflows.keystone.provision.adoption`). The probe
-reports a collision before anything is created.
+reports a collision before anything is created (`workflows.keystone.provision.creation`).
 
 A child outlives an order whose finalizer was removed. The next order of that name may ask for another resource, so a
 child is never edited into another identity: that would skip the probe and the claim.
@@ -21,7 +21,6 @@ from workflows.children.state import ChildState, Phase, as_declared
 from workflows.keystone import ids, korc, legacy, waking
 from workflows.keystone.child import (
     abandon,
-    awaits_deletion,
     check_writable,
     on_delete,
     overdue_refresh,
@@ -29,16 +28,13 @@ from workflows.keystone.child import (
     state_of,
     unlatch,
 )
-from workflows.keystone.provision import adoption, probing, updates
+from workflows.keystone.provision import adoption, creation, probing, updates
 from workflows.keystone.provision.probing import Probed
-from workflows.reconcile.decision import Act, annotate, write
+from workflows.reconcile.decision import Act, write
 from workflows.reconcile.naming import LONGEST_PROJECT_NAME, keystone_name_key
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import includes
-
-_CLAIMED = "c5c3.io/found-while-claimed"
-"""Annotation of a probe: the resource that it has found was another order's, and may go with that order's claim."""
 
 
 def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
@@ -49,7 +45,7 @@ def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
 
     wanted = adoption.next_manifest(probed.child, child, seen.uid, adopt=probed.adopt)
     if child is None:
-        return _decide_new(order, probed, wanted, seen)
+        return creation.decide_new(order, probed, wanted, seen)
 
     wanted = legacy.keep_nameless(wanted, child, adopt=probed.adopt)
     not_own = (
@@ -95,106 +91,6 @@ def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | N
     return None
 
 
-# -- before the child exists ------------------------------------------------------------------------------------------
-
-
-def _decide_new(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) -> ChildState:
-    """Creates the child once its name is free in Keystone and the order has claimed it."""
-    obstacle = (
-        _check_no_other_manager(probed, seen)
-        or awaits_deletion(wanted, probed.marks, seen)
-        or _check_name_is_free(order, probed, seen)
-        or _claim_name(order, probed, seen)
-    )
-    if obstacle:
-        return obstacle
-
-    writes = [write(Act.APPLY, wanted)]
-    probe = seen.of(probed.probe)
-    if probe is not None and not probe.deleting:
-        writes.append(probed.probe_deletion)
-    message = f"{probed.wording.subject} is about to be created."
-    return ChildState(phase=Phase.WAITING, message=message, writes=tuple(writes))
-
-
-def _check_no_other_manager(probed: Probed, seen: Seen) -> ChildState | None:
-    """Reports a collision if the resource that the order would adopt is managed by a foreign K-ORC object.
-
-    Nothing else detects that: an adoption has no probe, and an order taken over from CobaltCore has no claim.
-    """
-    if not probed.adopt:
-        return None
-    kind = probed.child["kind"]
-    namespace = probed.child["metadata"]["namespace"]
-    for other in seen.of_kind(kind):
-        meta = other.metadata
-        if meta.namespace != namespace or probed.marks.own(meta):
-            continue
-        if adoption.is_managed(other) and probed.same(adoption.name_of(other), korc.declared_resource(other)):
-            message = (
-                f"{probed.wording.subject} in {probed.wording.where} is kept by {kind} {namespace}/{meta.name}, which"
-                " is not this order's. A resource that another object manages is never adopted."
-            )
-            return ChildState(phase=Phase.COLLISION, message=message)
-    return None
-
-
-def _check_name_is_free(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None:
-    """Probes Keystone for the name. Returns None if no resource has it, or the order may adopt that resource."""
-    if probed.adopt:
-        return None
-    if waiting := probing.wait_for_probe(probed, seen, probing.BEFORE_CREATION):
-        return waiting
-    probe = probed.live_probe(seen)
-    if korc.read_probe(probe) is korc.Probe.RESOLVED:
-        return _collision(order, probed, probe, seen)
-    return None
-
-
-def _collision(order: OrderRef, probed: Probed, probe: Child, seen: Seen) -> ChildState:
-    """Reports the resource that the probe has found. The claim on its name shows whether it is another order's.
-
-    Such a resource is in use, so the usual remedy does not apply. The probe is repeated as soon as that claim is gone.
-    """
-    collision = probing.collision(probed, probe, seen)
-    reading = probing.reading_claim(probe.metadata.namespace, probed.claim)
-    if probed.claim not in seen.claims and reading.key not in seen.absent:
-        return replace(collision, writes=(reading,))
-
-    was_claimed = _CLAIMED in probe.metadata.annotations
-    if seen.claims.get(probed.claim, order.workflow_id) != order.workflow_id:
-        marking = () if was_claimed else (annotate(probed.probe, _CLAIMED, "true"),)
-        return replace(_claimed_by_another(probed), writes=marking)
-    if was_claimed:
-        return replace(collision, writes=(probed.probe_deletion,))
-    return collision
-
-
-def _claimed_by_another(probed: Probed) -> ChildState:
-    """Reports a collision with another order. That order is not named, because it may be another tenant's."""
-    lease = f"{probed.child['metadata']['namespace']}/{probed.claim}"
-    wording = probed.wording
-    message = f"Another order claims {wording.named} in {wording.where} (Lease {lease}). {wording.if_claimed}"
-    return ChildState(phase=Phase.COLLISION, message=message)
-
-
-def _claim_name(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None:
-    """Claims the name against other orders. Returns None once the order holds the claim."""
-    holder = seen.claims.get(probed.claim)
-    if holder == order.workflow_id:
-        return None
-
-    if holder is not None:
-        return _claimed_by_another(probed)
-
-    namespace = probed.child["metadata"]["namespace"]
-    claim = probing.claiming(namespace, probed.claim, probed.child["kind"].kind.lower())
-    if probed.folded_claim:
-        claim = legacy.with_folded_claim(claim, probed.folded_claim)
-    message = f"{probed.wording.subject} is about to be claimed."
-    return ChildState(phase=Phase.WAITING, message=message, writes=(claim,))
-
-
 # -- a child that is not for the order's resource ---------------------------------------------------------------------
 
 
@@ -211,7 +107,7 @@ def _check_left_by_earlier_order(order: OrderRef, probed: Probed, child: Child, 
         return ChildState(phase=Phase.REFUSED, message=message)
     if adoption.begun_by_another(child, seen.uid):
         # The child has no real name yet, so it can serve this order. But the earlier order claimed another name.
-        return _claim_name(order, probed, seen)
+        return creation.take_claim(order, probed, seen)
     return None
 
 

@@ -14,9 +14,10 @@ from contextlib import closing, suppress
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
-from worker.cli.doctor import brokers, spelling, stores, systems
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
-from worker.cli.doctor.stores import AREA, not_ready
+from worker.cli.doctor.orders import systems
+from worker.cli.doctor.plane import brokers, spelling, stores
+from worker.cli.doctor.plane.stores import AREA, not_ready
 from worker.cli.errors import NotDone
 from worker.cli.keystone import authority, login, stored
 from worker.cli.names import place, some

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
 from worker.cli.doctor.check import Check, CheckState, fail, warn
-from worker.cli.doctor.waits import is_frozen
+from worker.cli.doctor.orders.waits import is_frozen
 from worker.cli.names import some
 from worker.cli.orders import Order
 from workflows.api import kinds

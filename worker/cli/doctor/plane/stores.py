@@ -16,8 +16,9 @@ import aiohttp
 from activities.clients.errors import NotServed, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.openbao.stores import bao_of
-from worker.cli.doctor import systems, versions
+from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
+from worker.cli.doctor.orders import systems
 from worker.cli.names import some
 from worker.cli.orders import Order, conditions_of
 from workflows.api.controlplane import ControlPlane

@@ -12,8 +12,9 @@ from contextlib import suppress
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from worker.cli import orders
-from worker.cli.doctor import management, rights, versions
+from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, guarded, ok
+from worker.cli.doctor.installation import management, rights
 from worker.cli.orders import Listed
 from worker.cli.reads import planes_of
 from workflows.api.controlplane import ControlPlane

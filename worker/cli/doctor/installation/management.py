@@ -11,8 +11,9 @@ from collections.abc import Sequence
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
-from worker.cli.doctor import definitions, ready_orders, systems
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, warn
+from worker.cli.doctor.installation import definitions
+from worker.cli.doctor.orders import ready_orders, systems
 from worker.cli.orders import Order
 from worker.cli.reach import CommandLineSettings
 from worker.cli.reads import in_batches

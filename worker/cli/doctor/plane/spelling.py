@@ -13,7 +13,7 @@ from pydantic import BaseModel
 
 from activities.clients.kube.cluster import Object
 from worker.cli.doctor.check import Check, warn
-from worker.cli.doctor.stores import AREA
+from worker.cli.doctor.plane.stores import AREA
 from workflows.api.controlplane import ControlPlane
 from workflows.controlplane import rivals
 

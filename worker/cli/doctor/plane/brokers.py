@@ -13,7 +13,7 @@ from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Cluster
 from activities.kinds.rabbitmqvhost import broker
 from worker.cli.doctor.check import Check, fail, ok, skip
-from worker.cli.doctor.stores import AREA
+from worker.cli.doctor.plane.stores import AREA
 from worker.cli.orders import Order
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import RABBITMQ_VHOST

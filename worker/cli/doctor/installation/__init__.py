@@ -1,0 +1,1 @@
+"""The checks of the clusters, the rights and Temporal."""

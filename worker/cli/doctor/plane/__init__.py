@@ -1,0 +1,1 @@
+"""The checks of each ControlPlane, and of the systems that it names."""
