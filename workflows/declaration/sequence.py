@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.steps import Step
@@ -19,31 +20,54 @@ async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute) -> Out
     A step receives the status fields of the steps before it. Of two verdicts on one condition the later one counts.
     """
     steps = [step for step in kind.steps if step.condition.applies(inputs.order.spec)]
+    return await _StepTree(steps, execute).run_after(None, inputs, blocker=None)
 
-    async def following(before: Step | None, inputs: StepInput, blocker: Verdict | None) -> Outcome:
-        """Runs the steps that come after `before`. `blocker` is the False verdict that makes them wait."""
-        branches = [branch(step, inputs, blocker) for step in steps if step.after is before]
+
+@dataclass(frozen=True)
+class _StepTree:
+    """The steps form a tree by their `after`. A `blocker` is the False verdict of an earlier step in the branch."""
+
+    steps: list[Step]
+    execute: Execute
+
+    async def run_after(self, before: Step | None, inputs: StepInput, blocker: Verdict | None) -> Outcome:
+        """Runs the branches that follow the step `before`, side by side."""
+        branches = [self._run_branch(step, inputs, blocker) for step in self.steps if step.after is before]
         if len(branches) > 1:
             return Outcome.merged(await side_by_side(*branches))
         # A single branch, or none, needs no task of its own.
         return Outcome.merged([await only for only in branches])
 
-    async def branch(step: Step, inputs: StepInput, blocker: Verdict | None) -> Outcome:
+    async def _run_branch(self, step: Step, inputs: StepInput, blocker: Verdict | None) -> Outcome:
         """Runs or skips the step, and then the steps after it."""
         if not step.when(inputs):
-            return await following(step, inputs, blocker)
-        if blocker and not step.despite(inputs):
-            outcome = Outcome(verdicts=(step.skipped(blocker),) if step.skipped else ())
+            return await self.run_after(step, inputs, blocker)  # the order does not need this step
+
+        if blocker is None or step.despite(inputs):
+            outcome = await self.execute(step, inputs)
+            blocker = _first_false(outcome)
         else:
-            outcome = await execute(step, inputs)
-            blocker = next((verdict for verdict in outcome.verdicts if not verdict.status), None)
+            outcome = _skipped(step, blocker)
         if step.condition.undeclared(inputs.order.spec):
             return outcome  # the spec leaves out this block, so the step had only leftovers to remove
-        later = await following(step, inputs.with_status(outcome.fields), blocker)
-        verdicts = tuple(_with_earlier_wait(outcome, verdict) for verdict in later.verdicts)
-        return Outcome.merged([outcome, later.model_copy(update={"verdicts": verdicts})])
 
-    return await following(None, inputs, None)
+        later = await self.run_after(step, inputs.with_status(outcome.fields), blocker)
+        return _combined(outcome, later)
+
+
+def _first_false(outcome: Outcome) -> Verdict | None:
+    return next((verdict for verdict in outcome.verdicts if not verdict.status), None)
+
+
+def _skipped(step: Step, blocker: Verdict) -> Outcome:
+    if step.skipped is None:
+        return Outcome()  # the blocker reports on this step's condition too
+    return Outcome(verdicts=(step.skipped(blocker),))
+
+
+def _combined(earlier: Outcome, later: Outcome) -> Outcome:
+    verdicts = tuple(_with_earlier_wait(earlier, verdict) for verdict in later.verdicts)
+    return Outcome.merged([earlier, later.model_copy(update={"verdicts": verdicts})])
 
 
 def _with_earlier_wait(earlier: Outcome, verdict: Verdict) -> Verdict:

@@ -83,33 +83,68 @@ class Request:
 
 def decide(request: Request, seen: Seen) -> Decision:
     """Returns the order's condition, status and next writes."""
-    children = request.children
+    obstacle = (
+        _check_can_be_served(request, seen)
+        or _check_former_children(request, seen)
+        or _check_other_owner(request, seen)
+    )
+    if obstacle:
+        return obstacle
+    return _with_missing_claim(request, _decide_children(request, seen), seen)
+
+
+def _check_can_be_served(request: Request, seen: Seen) -> Decision | None:
+    """Refuses the order if K-ORC lacks a kind, or if the plane no longer allows its existing project."""
     if unserved := _check_kinds_are_served(request.role, request.group, seen):
         return Decision(verdict=unserved)
-    if frozen := existing.check_consent(request.order, children.plane, seen.of(request.joined["projectID"])):
+    project = seen.of(request.joined["projectID"])
+    if frozen := existing.check_consent(request.order, request.children.plane, project):
         return Decision(verdict=frozen)
+    return None
+
+
+def _check_former_children(request: Request, seen: Seen) -> Decision | None:
+    """Removes the children that cannot serve the order, before it makes new ones."""
+    children = request.children
     if _is_left_by_earlier_order(request.role, request.group, request.assignment, children, seen):
         return _start_anew(request, "An earlier order of this name has left another assignment.", seen)
     if _is_losing_import(children, seen) or revocations(children.marks, seen):
         return _start_anew(request, "The former assignment is revoked before the role is granted again.", seen)
+    return None
 
-    live = claim.assignment_of(children, seen)
-    made = claim.made_grant(children, seen)
-    has_lease = bool(claim.own_leases(children, seen))
-    is_detached = live is not None and adoption.is_kept(live) and not has_lease
-    if is_detached or claim.foreign_lease(children, made, seen):
+
+def _check_other_owner(request: Request, seen: Seen) -> Decision | None:
+    """Leaves the grant to the order that has its Lease, or to an older duplicate."""
+    children = request.children
+    if claim.foreign_lease(children, claim.made_grant(children, seen), seen):
         return _yield_grant(request, seen)
-    # An order that has the Lease stays the owner, because a restore can make either of two duplicates the older one.
-    if request.duplicate is not None and not has_lease:
+    if claim.own_leases(children, seen):
+        return None  # it stays the owner, because a restore can make either of two duplicates the older one
+    live = claim.assignment_of(children, seen)
+    if live is not None and adoption.is_kept(live):
+        return _yield_grant(request, seen)  # it has begun to yield, and finishes that although the other Lease is gone
+    if request.duplicate is not None:
         return Decision(verdict=request.duplicate)
+    return None
 
-    decision = _decide_children(request, seen)
-    if made is not None and (taking := claim.taking(request.order, children, made, seen)):
-        if live is not None and made.to_group and not has_lease:
-            # Another namespace's order may have had the Lease meanwhile, and have revoked the role.
-            taking = (*record.doubting(live), *taking)
-        return replace(decision, writes=taking)  # the verdict stays, so an order from an earlier release stays Ready
-    return decision
+
+def _with_missing_claim(request: Request, decision: Decision, seen: Seen) -> Decision:
+    """Claims a grant that the order has made without a Lease, before any other write.
+
+    The verdict stays, so that an order from an earlier release stays Ready.
+    """
+    children = request.children
+    grant = claim.made_grant(children, seen)
+    if grant is None:
+        return decision
+    writes = claim.taking(request.order, children, grant, seen)
+    if not writes:
+        return decision
+    live = claim.assignment_of(children, seen)
+    if live is not None and grant.to_group and not claim.own_leases(children, seen):
+        # Another namespace's order may have had the Lease meanwhile, and have revoked the role.
+        writes = (*record.doubting(live), *writes)
+    return replace(decision, writes=writes)
 
 
 def _decide_children(request: Request, seen: Seen) -> Decision:

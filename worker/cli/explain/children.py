@@ -103,22 +103,9 @@ async def _list(place: Place, kind: Kind, marks: Marks, gaps: Gaps) -> list[Obje
     return []
 
 
-def places(
-    order: OrderKind, management: Cluster, home: Cluster, keystone: Cluster, ref: OrderRef, planes: Sequence[str]
-) -> list[Place]:
-    """Returns where an order's children may be: beside its plane, beside Keystone, and beside the order itself.
-
-    planes  the plane's namespace, then its Keystone's; if empty, all namespaces are searched
-    """
-    labelled = (*resources([order], *Beside), LEASE)
-    beside = [Place(cluster=management, namespace=name, kinds=labelled) for name in dict.fromkeys(planes)]
-    beside = beside or [Place(cluster=management, namespace=None, kinds=labelled)]
-    if keystone is not management:
-        beside += [
-            Place(cluster=keystone, namespace=name, kinds=resources([order], Beside.KEYSTONE)) for name in planes[-1:]
-        ]
-    kinds = resources([order], Beside.ORDER)
-    return [*beside, Place(cluster=home, namespace=ref.namespace, kinds=kinds, labelled=False)]
+def on_management(order: OrderKind, management: Cluster, namespace: str | None) -> Place:
+    """Returns the place of any labelled child or claim in this namespace. None searches all namespaces."""
+    return Place(management, namespace, (*resources([order], *Beside), LEASE))
 
 
 def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:

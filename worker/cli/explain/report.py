@@ -172,19 +172,30 @@ def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> Ex
 async def _children(
     kind: OrderKind, clusters: Clusters, home: Cluster, ref: OrderRef, raw: Object | None, gaps: Gaps
 ) -> list[ExplainedChild]:
-    management = clusters.management
-    keystone = management
-    namespaces = []
-    if raw is not None:
-        plane_namespace, plane_name = plane_of(raw)
-        namespaces.append(plane_namespace)
-        if plane := await _read_plane(management, plane_namespace, plane_name, gaps):
-            namespaces.append(plane.keystone_namespace)
-            if children.resources([kind], Beside.KEYSTONE):
-                with gaps.reading("Keystone's cluster"):
-                    keystone = await clusters.get(plane.keystone_cluster)
-    places = children.places(kind, management, home, keystone, ref, namespaces)
+    if raw is None:
+        places = [children.on_management(kind, clusters.management, None)]  # a missing order names no plane
+    else:
+        places = await _places_of_plane(kind, clusters, raw, gaps)
+    places.append(children.Place(home, ref.namespace, children.resources([kind], Beside.ORDER), labelled=False))
     return await children.search(kind, places, ref, raw["metadata"]["uid"] if raw else "", gaps)
+
+
+async def _places_of_plane(kind: OrderKind, clusters: Clusters, raw: Object, gaps: Gaps) -> list[children.Place]:
+    """Returns where the order's children may be beside its plane, and beside that plane's Keystone."""
+    management = clusters.management
+    namespace, name = plane_of(raw)
+    places = [children.on_management(kind, management, namespace)]
+    plane = await _read_plane(management, namespace, name, gaps)
+    if plane is None:
+        return places
+    if plane.keystone_namespace != namespace:
+        places.append(children.on_management(kind, management, plane.keystone_namespace))
+    beside_keystone = children.resources([kind], Beside.KEYSTONE)
+    if beside_keystone and plane.keystone_cluster:
+        with gaps.reading("Keystone's cluster"):
+            cluster = await clusters.get(plane.keystone_cluster)
+            places.append(children.Place(cluster, plane.keystone_namespace, beside_keystone))
+    return places
 
 
 async def _read_plane(management: Cluster, namespace: str, name: str, gaps: Gaps) -> ControlPlane | None:
