@@ -1,6 +1,6 @@
 """`python -m tests.bench.neighbours`: the Temporal actions of one change, among orders that it does not concern.
 
-The neighbours are users with a role on one project, as in a course, and ten orders that collide with that project.
+The neighbours are users with a role on one project, as in a course, and ten projects with a reserved name.
 """
 
 from __future__ import annotations
@@ -38,6 +38,12 @@ def role(user, name):
     return {**PROJECT, "userRef": {"name": user}, "role": name}
 
 
+async def order_and_delete_groups_role(desk):
+    people = {**PROJECT, "group": {"name": GROUP}, "role": "reader"}
+    await place(desk, KEYSTONE_ROLE_ASSIGNMENT, {"people": people}, "group")
+    await desk.clear("group")
+
+
 def collides(order):
     return any(condition["reason"] == "ProjectCollision" for condition in order.get("status", {}).get("conditions", ()))
 
@@ -62,6 +68,8 @@ async def measure(users):
     names = [f"student-{number}" for number in range(users)]
     async with TeamDesk(here) as desk:
         await place(desk, KEYSTONE_PROJECT, {"course": {}}, "course")
+        # With its first Group, K-ORC puts a finalizer on the plane's Secret. That write signals all orders, once.
+        await order_and_delete_groups_role(desk)
         await asyncio.gather(
             place(desk, KEYSTONE_USER, {name: {"secret": PROJECT} for name in names}, "course"),
             place(desk, KEYSTONE_ROLE_ASSIGNMENT, {name: role(name, "member") for name in names}, "course"),
@@ -69,14 +77,12 @@ async def measure(users):
         async with counting(here, f"one more role among {users} users"):
             await place(desk, KEYSTONE_ROLE_ASSIGNMENT, {"more": role(names[0], "reader")}, "course")
         async with counting(here, "a group's role is ordered and deleted"):
-            people = {**PROJECT, "group": {"name": GROUP}, "role": "reader"}
-            await place(desk, KEYSTONE_ROLE_ASSIGNMENT, {"people": people}, "group")
-            await desk.clear("group")
+            await order_and_delete_groups_role(desk)
 
         await desk.ordered(["unrelated"], "team")
-        rivals = {f"rival-{number}": {"projectName": "Course"} for number in range(10)}
+        rivals = {f"rival-{number}": {"projectName": "admin"} for number in range(10)}
         await place(desk, KEYSTONE_PROJECT, rivals, "rivals", until=collides)
-        async with counting(here, "a team is deleted beside ten collisions, including their polls"):
+        async with counting(here, "a team is deleted beside ten collisions"):
             await desk.clear("team")
 
 

@@ -18,7 +18,7 @@ class ControlPlane(Serving):
     Each reconciliation runs these activities between `admit` and `report`:
 
     provision_plane       writes the secret stores
-    probe_plane           then writes the admin's login for K-ORC, and checks that Keystone accepts it
+    probe_plane           then checks that Keystone accepts the admin's login, and gives that to K-ORC
     check_plane_database  checks OpenBao's connection to the MariaDB instead, on a plane without a Keystone
     """
 

@@ -15,9 +15,9 @@ with workflow.unsafe.imports_passed_through():
 class KeystoneApplicationCredentialTeardown(Teardown):
     """Compensates the order's steps. The finalizer stays until the activity `remove_credential` has done all this:
 
-    1. Deletes the delivered Secret, and waits up to ten minutes for K-ORC objects that log in with it.
+    1. Waits up to ten minutes for K-ORC objects that log in with the delivered Secret.
     2. Revokes the credentials, and has Keystone confirm that.
-    3. Deletes the backup and the other children.
+    3. Deletes the backup, the other children and the delivered Secret.
     4. Releases the claims.
     """
 

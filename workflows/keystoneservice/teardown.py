@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class KeystoneServiceTeardown(Teardown):
     """Compensates the order's steps. The finalizer stays until the activity `remove_registration` has done all this:
 
-    1. Deletes the delivered Secret, and waits up to ten minutes for K-ORC objects that log in with it.
+    1. Waits up to ten minutes for K-ORC objects that log in with the delivered Secret.
     2. Deletes the children in `sweep.ALL`: credentials, roles, catalog, User, Project, delivery and passwords.
     3. Releases the claims.
     """

@@ -15,8 +15,8 @@ with workflow.unsafe.imports_passed_through():
 class KeystoneUserTeardown(Teardown):
     """Compensates the order's steps. The finalizer stays until the activity `remove_user` has done all this:
 
-    1. Deletes the delivered Secret, and waits up to ten minutes for K-ORC objects that log in with it.
-    2. Deletes the backup, the User and the passwords.
+    1. Waits up to ten minutes for K-ORC objects that log in with the delivered Secret.
+    2. Deletes the backup, the User, the passwords and the delivered Secret.
     3. Releases the claims.
     """
 

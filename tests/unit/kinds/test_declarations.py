@@ -38,6 +38,7 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import OrderSeen, State, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict, not_ready
+from workflows.registry import REGISTRY
 
 
 @pytest.mark.parametrize(
@@ -150,5 +151,5 @@ def test_declared_step_without_a_function_raises_an_error_at_startup() -> None:
 def test_docstring_of_a_workflow_names_its_activities(workflow):
     kind = workflow.kind
     is_teardown = workflow.__name__.endswith("Teardown")
-    activities = [kind.removal.name] if is_teardown else [step.name for step in kind.steps]
+    activities = [kind.removal.activity] if is_teardown else [step.name for step in kind.steps]
     assert [name for name in activities if name not in workflow.__doc__] == []
