@@ -65,7 +65,7 @@ def _files(folder: str, *names: str) -> tuple[str, ...]:
     return tuple(f"{folder}/test_{name}.py" for name in names)
 
 
-_RANDOM_STORIES = "unit/stories/test_ownership.py::test_reproducible_random_stories_keep_the_invariants"
+_RANDOM_STORIES = "unit/stories/test_ownership.py::test_more_random_stories_keep_the_invariants"
 _PACKAGING = (
     *_files("unit/deploy", "render", "packages", "wheel", "standalone", "values", "people", "alerts"),
     "unit/cli/test_printed_manifests.py::test_install_prints_the_charts_definitions_rights_and_policies",

@@ -123,7 +123,8 @@ class Projection:
         any_owner  also read objects without these labels
         contents   read the data of Secrets, not only their metadata
         """
-        keys = (Key(kind, namespace, "") for kind in kinds)
+        # Callers pass sets. Sorting gives the requests the same order in every process.
+        keys = (Key(kind, namespace, "") for kind in sorted(kinds, key=lambda kind: (kind.group, kind.kind)))
         await asyncio.gather(*(self._reader.list(key, any_owner=any_owner, contents=contents) for key in keys))
 
     async def held(self, namespace: str, names: Collection[str]) -> frozenset[str]:

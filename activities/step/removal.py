@@ -112,10 +112,10 @@ async def _delete(ctx: StepContext, stage: Delete, functions: Functions) -> Remo
                 lambda seen: decide_removal(stage.children, ctx.marks, inputs.plane, seen, since=inputs.order.deleted)
             )
 
-        keys = {
+        keys = dict.fromkeys(
             Key(children.resource, ctx.namespace_of(children), children.name(inputs.ref) if children.name else "")
             for children in stage.children
-        }
+        )
         await side_by_side(*(projection.follow(*key) for key in keys))
         removing = await sweep()
         if ctx.plane_is_gone:

@@ -7,7 +7,7 @@ import pytest
 from tests.support import clock
 from tests.support.fakes.rules import MAIN
 from tests.support.stories.databases import Databases
-from tests.support.stories.known import KINDS, KNOWN, stories, undisturbed
+from tests.support.stories.known import KINDS, KNOWN, play_seed, undisturbed
 from tests.support.stories.projects import Projects
 from tests.support.stories.story import Story
 from tests.support.world import World
@@ -33,4 +33,5 @@ def test_regression_scenarios_keep_the_invariants_on_a_real_api_server(name: str
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("kind", ON_A_REAL_SERVER)
 def test_random_scenarios_keep_the_invariants_on_a_real_api_server(kind: type[Story], world: World) -> None:
-    stories(kind, KINDS[kind], derandomize=True, real=world)
+    for seed in range(KINDS[kind]):
+        play_seed(kind, seed, world)

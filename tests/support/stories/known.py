@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import inspect
 import re
-
-from hypothesis import HealthCheck, Phase, given, settings
-from hypothesis import strategies as st
+from random import Random
 
 from tests.support import clock
 from tests.support.fakes.rules import MAIN, V2_6, V3_PRE, VERSIONS
@@ -34,7 +32,7 @@ KINDS: dict[type[Story], int] = {
     Entries: 20,
     EditedPlane: 8,
 }
-"""The number of stories per kind in CI. `make test` plays fewer, and `make prove` more."""
+"""The number of random stories in CI. `make prove` and `make explore` play ten times as many."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
     "a revocation that goes on only after K-ORC's longest pause": (
         Tenants,
@@ -244,18 +242,19 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
 }
 
 
-def stories(kind: type[Story], count: int, *, derandomize: bool, real: World | None = None) -> None:
-    """Runs stories, each with a K-ORC version. The first failure is shrunk and raised."""
+def draw(kind: type[Story], seed: int) -> tuple[str, list[str]]:
+    """Returns the K-ORC version and the lines of a random story. They change only with the kind's events."""
+    dice = Random(f"{kind.__name__} {seed}")
+    return dice.choice(VERSIONS), kind.random_lines(dice)
 
-    @settings(
-        max_examples=count, derandomize=derandomize, deadline=None, database=None, report_multiple_bugs=False,
-        phases=(Phase.generate, Phase.shrink), suppress_health_check=list(HealthCheck), print_blob=True,
-    )  # fmt: skip
-    @given(korc=st.sampled_from(VERSIONS), lines=kind.any())
-    def tell(korc: str, lines: list[str]) -> None:
+
+def play_seed(kind: type[Story], seed: int, real: World | None = None) -> None:
+    korc, lines = draw(kind, seed)
+    try:
         clock.run(kind(korc, real).play(lines))
-
-    tell()
+    except Exception as error:
+        error.add_note(f'To shorten the story: make explore ARGS="--kind {kind.__name__} --first {seed} --count 1"')
+        raise
 
 
 class Limit(Exception):

@@ -11,9 +11,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from datetime import UTC, datetime
+from random import Random
 from typing import Any, ClassVar, TypeVar, cast
 
-from hypothesis import strategies as st
 from temporalio.exceptions import ApplicationError
 
 from activities.clients.kube.cluster import Object
@@ -101,11 +101,10 @@ class Story:
         self._saved: list[tuple[Kind, Object]] = []
 
     @classmethod
-    def any(cls) -> st.SearchStrategy[list[str]]:
-        """A strategy for stories, one event per line. A failing story shrinks to the fewest events."""
+    def random_lines(cls, dice: Random) -> list[str]:
+        """Returns ten events, each with the pause that follows it."""
         likely = [sentence for method in cls._events() for sentence in method.said for _ in range(method.weight)]
-        happens = st.builds(lambda what, pause: what and what + pause, st.sampled_from(["", *likely]), st.sampled_from(list(_PAUSES)))  # noqa: E501  # fmt: skip
-        return st.lists(happens, min_size=10, max_size=10)
+        return [dice.choice(likely) + dice.choice(list(_PAUSES)) for _ in range(10)]
 
     @classmethod
     def _events(cls) -> list[Any]:
