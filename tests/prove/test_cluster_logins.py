@@ -210,7 +210,7 @@ async def test_a_worker_is_not_ready_until_it_has_the_new_ca(servers: Stack, tmp
     worker = Program(tmp_path, worker_settings(servers, tmp_path / "config"))
     await worker.start()
     try:
-        await worker.says(200, "ready")
+        await worker.wait_for_readyz(200, "ready")
         await rotate_authority(servers, "management")
         client = await Client.connect(temporal.address(servers))
         order = OrderRef(kind=KEYSTONE_PROJECT.kind, cluster="", namespace="team-a", name=secrets.token_hex(4))
@@ -218,7 +218,7 @@ async def test_a_worker_is_not_ready_until_it_has_the_new_ca(servers: Stack, tmp
         await until(worker.readyz, lambda answer: "its certificate is not accepted" in answer[1], 30)
         await run.terminate()
         (tmp_path / "config").write_text(content(servers, {"token": token}))
-        await worker.says(200, "ready")
+        await worker.wait_for_readyz(200, "ready")
     finally:
         await worker.kill()
 

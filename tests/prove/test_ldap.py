@@ -145,7 +145,7 @@ async def test_ldap_user_has_the_role_ordered_for_its_group_until_the_order_is_d
                 await capitals.reads("AssignmentReady", "DuplicateRoleAssignment")
                 await blanks.reads("AssignmentReady", "GroupNameMismatch")
                 for each in (plain, star):
-                    await each.says("AssignmentReady", "Keystone has no group")
+                    await each.wait_for_message("AssignmentReady", "Keystone has no group")
                 for each in (capitals, blanks, plain, star):
                     await each.delete()
                     await each.gone()

@@ -114,7 +114,7 @@ async def test_deletion_waits_and_reports_the_pause_while_the_order_or_its_plane
     await world.plane()
     on, off = ({"metadata": {"annotations": {"c5c3.io/paused": value}}} for value in ("true", None))
 
-    async def says(where: str) -> bool:
+    async def reports_pause(where: str) -> bool:
         message = str((await world.conditions(ref))["Ready"]["message"])
         return message.startswith("Deletion waits") and "c5c3.io/paused" in message and where in message
 
@@ -123,11 +123,11 @@ async def test_deletion_waits_and_reports_the_pause_while_the_order_or_its_plane
         await product.reads(ref, reasons.PROVISIONED)
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, on)
         await world.delete(ref)
-        await until(lambda: says("on this order"))
+        await until(lambda: reports_pause("on this order"))
         # Pause the plane before unpausing the order.
         await world.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", on)
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, off)
-        await until(lambda: says("on ControlPlane"))
+        await until(lambda: reports_pause("on ControlPlane"))
         assert await world.names() == [world.project_of(ref)]
         assert "deletionTimestamp" not in (await world.korc.projects.there(world.project_of(ref)))["metadata"]
         await world.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", off)

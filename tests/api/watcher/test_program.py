@@ -39,7 +39,7 @@ def settings(stack: Stack, temporal: WorkflowEnvironment) -> dict[str, str]:
 async def test_watcher_waits_for_an_unreachable_temporal(program: Callable[..., Program], api_stack: Stack) -> None:
     config = str(kube.kubeconfig(api_stack, "management", "operator"))
     one = program(C5C3_KUBECONFIG=config, C5C3_TEMPORAL_ADDRESS="127.0.0.1:9")
-    await one.says("waiting for Temporal")
+    await one.wait_for_log("waiting for Temporal")
     assert "waiting for Temporal" in (await one.asked("/readyz"))[1]
     one.process.send_signal(signal.SIGTERM)
     assert await one.ended() == 0

@@ -76,7 +76,7 @@ class Services:
     async def make(self, body: Object) -> Object:
         return await self.place.create(body["kind"], body)
 
-    async def says(self, child: Object, status: str, **more: object) -> None:
+    async def set_status(self, child: Object, status: str, **more: object) -> None:
         """Updates an object's status as its controller would. A Secret has no status, so it is written instead."""
         kind, meta = KINDS[child["kind"]], child["metadata"]
         if kind == SECRET:
@@ -134,7 +134,7 @@ async def test_each_source_signals_exactly_its_keystoneservices(
         secrets = [child for child in made if child["kind"] == SECRET.kind]
         assert [child["metadata"]["namespace"] for child in secrets] == [PLANE_NAMESPACE, services.near]
         for child in (*(first[kind] for kind in sorted(kinds - {"Secret"})), *secrets):
-            await services.says(child, "False")
+            await services.set_status(child, "False")
             await woken(signaller, mine)
         for child in (*(first[kind] for kind in sorted(kinds - {"Secret"})), *secrets):
             await services.delete(child)
@@ -162,7 +162,7 @@ async def of_nobody(services: Services, signaller: Mine, mine: OrderRef, made: l
         meta = {"name": f"{prefix(mine)}{len(labels)}{len(str(labels))}", "namespace": PLANE_NAMESPACE}
         for body in ({"kind": KORC_PROJECT, "spec": spec}, {"kind": SECRET}):
             child = await services.make({**body, "metadata": {**meta, "labels": labels}})
-            await services.says(child, "True")
+            await services.set_status(child, "True")
             await services.delete(child)
     assert await quiet(signaller) == []
 
@@ -174,12 +174,12 @@ async def by_owner(services: Services, signaller: Mine, mine: OrderRef, order: O
             meta = {**body["metadata"], "name": f"{body['metadata']['name']}-x", "labels": {}}
             assert meta["ownerReferences"][0]["uid"] == order["metadata"]["uid"]
             child = await services.make({**body, "metadata": meta})
-            await services.says(child, "True")
+            await services.set_status(child, "True")
             await woken(signaller, mine)
             await services.delete(child)
             await woken(signaller, mine)
             stray = await services.make({**body, "metadata": {**meta, "ownerReferences": []}})
-            await services.says(stray, "True")
+            await services.set_status(stray, "True")
             await services.delete(stray)
             assert await quiet(signaller) == []
 
@@ -236,7 +236,7 @@ async def test_ready_keystoneservice_is_signalled_for_edited_or_deleted_children
         for child in made:
             if child["kind"] != SECRET.kind:
                 more = {"syncedResourceVersion": "1-a"} if child["kind"] == PUSH_SECRET.kind else {}
-                await services.says(child, "True", **more)
+                await services.set_status(child, "True", **more)
         by_name = {child["metadata"]["name"].removeprefix(prefix(mine)): child for child in made}
         await services.delete(by_name["user-probe"])
         assert await quiet(signaller) == []
@@ -246,7 +246,7 @@ async def test_ready_keystoneservice_is_signalled_for_edited_or_deleted_children
         for child in (by_name["domain"], next(child for child in made if child["kind"] == KORC_ROLE.kind)):
             await services.delete(child)
             await woken(signaller, mine)
-        await services.says(by_name["service"], "False")
+        await services.set_status(by_name["service"], "False")
         await woken(signaller, mine)
         await services.touch(by_name["backup"], {delivery.PUSH_HASH: "0"})
         await woken(signaller, mine)

@@ -42,13 +42,13 @@ async def test_worker_and_watcher_pick_up_temporal_credentials_rotated_on_disk(
             await worker.start("worker")
             await watcher.start("watcher", C5C3_LEADER_ELECTION="false")
             for program in programs:
-                await program.says(200)
+                await program.wait_for_readyz(200)
             front.api_key = "rotated"
             key.write_text("rotated\n")
             for program in programs:
                 await program.logs("the API key has changed", 60)
             front.shown.clear()
-            await worker.says(200, "ready", 30)
+            await worker.wait_for_readyz(200, "ready", 30)
             assert "Bearer rotated" in front.shown
             # Its certificate is replaced by another authority's, as is the server's.
             renewed = authority.issue(other, tmp_path, "renewed")
@@ -59,9 +59,9 @@ async def test_worker_and_watcher_pick_up_temporal_credentials_rotated_on_disk(
         async with front.up():
             for program in programs:
                 await program.logs("the TLS files have changed: connected to Temporal with the new ones", 90)
-            await worker.says(200, "ready", 60)
+            await worker.wait_for_readyz(200, "ready", 60)
             await asyncio.sleep(6)  # readiness is checked again over the new connection
-            await worker.says(200, "ready", 30)
+            await worker.wait_for_readyz(200, "ready", 30)
             assert set(front.shown) == {"Bearer rotated"}
     finally:
         for program in programs:

@@ -51,7 +51,7 @@ async def test_worker_becomes_ready_and_finishes_a_running_step_after_sigterm(
     program: Program, temporal_env: WorkflowEnvironment
 ) -> None:
     await program.start("tests.support.worker.slow_worker", TOY_SECONDS="3")
-    await program.says(200, "ready")
+    await program.wait_for_readyz(200, "ready")
     handle = await order(temporal_env, program)
     program.signal(signal.SIGTERM)
     assert await program.ended() == 0
@@ -70,7 +70,7 @@ async def test_worker_exits_after_the_grace_period_if_a_step_does_not_end(
     program: Program, temporal_env: WorkflowEnvironment
 ) -> None:
     await program.start("tests.support.worker.slow_worker", TOY_STUBBORN="1", C5C3_GRACEFUL_SHUTDOWN_SECONDS="26")
-    await program.says(200, "ready")
+    await program.wait_for_readyz(200, "ready")
     await order(temporal_env, program)
     program.signal(signal.SIGTERM)
     assert await program.ended() == 1
@@ -80,7 +80,7 @@ async def test_worker_exits_after_the_grace_period_if_a_step_does_not_end(
 async def test_worker_waits_for_temporal_and_reports_the_wait(program: Program) -> None:
     port = free_port()
     await program.start(C5C3_TEMPORAL_ADDRESS=f"127.0.0.1:{port}")
-    await program.says(503, f"waiting for Temporal at 127.0.0.1:{port}")
+    await program.wait_for_readyz(503, f"waiting for Temporal at 127.0.0.1:{port}")
     await program.logs(f"waiting for Temporal at 127.0.0.1:{port}, retrying in 1 s")
     program.signal(signal.SIGTERM)
     assert await program.ended() == 0
@@ -89,7 +89,7 @@ async def test_worker_waits_for_temporal_and_reports_the_wait(program: Program) 
 
 async def test_idle_worker_becomes_ready_and_stops_on_sigterm(program: Program) -> None:
     await program.start()
-    await program.says(200, "ready")
+    await program.wait_for_readyz(200, "ready")
     program.signal(signal.SIGTERM)
     assert await program.ended() == 0
     assert program.messages()[-1] == "stopped, no step is running"

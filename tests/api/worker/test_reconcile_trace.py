@@ -142,7 +142,7 @@ async def test_a_reconciliation_is_one_trace_from_the_signal_to_the_requests(
             started.append(program)
             await program.start(module)
         for program in started:
-            await program.says(200)
+            await program.wait_for_readyz(200)
         await order(api_stack, name)
         spans = await pass_of(collector)
     finally:

@@ -299,7 +299,7 @@ async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_oth
             await product.run("watcher")
             await worker.logs("names a `c5c3-orders run`")
             assert await run.end(signal.SIGINT) == 0
-        await worker.says(200)
+        await worker.wait_for_readyz(200)
 
         tenant = person.with_tenant(tmp_path, "application credential", TEMPORAL_ADDRESS=temporal.address(stage.stack))
         async with person.running() as refused, tenant as shell:

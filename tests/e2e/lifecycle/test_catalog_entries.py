@@ -22,7 +22,7 @@ async def test_entry_appears_in_the_catalog_can_be_changed_and_is_removed(entrie
     await entry.ready_with(serviceName=entry.name, endpoints=None)
     (service,) = await entry.rows()
     await entry.edit(endpoints=endpoints("public", "internal"))
-    message = (await entry.says("CatalogReady", "with 2 endpoints"))["message"]
+    message = (await entry.wait_for_message("CatalogReady", "with 2 endpoints"))["message"]
     ids = {each["interface"]: each["id"] for each in await entry.stage.keystone.endpoints(service["id"])}
     await entry.ready_with(
         serviceID=service["id"], endpoints=[{"interface": each, "id": ids[each]} for each in ("public", "internal")]
@@ -32,7 +32,7 @@ async def test_entry_appears_in_the_catalog_can_be_changed_and_is_removed(entrie
     for region, id_ in re.findall(r"openstack endpoint set --region (\w+) (\w+)", message):
         await entry.stage.keystone.request("PATCH", f"/endpoints/{id_}", {"endpoint": {"region_id": region}})
     await entry.edit(endpoints=endpoints("public", host="moved.example.com"))
-    await entry.says("CatalogReady", "with 1 endpoint.")
+    await entry.wait_for_message("CatalogReady", "with 1 endpoint.")
     assert await entry.urls() == {"public": "https://moved.example.com/public"}
     assert await entry.found_in(REGION) == ["https://moved.example.com/public"]
     await until(entry.children, lambda found: not [name for name in found if name.endswith("-probe")])

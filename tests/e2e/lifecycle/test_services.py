@@ -19,9 +19,9 @@ from tests.support.stack.services import (
     account,
     catalog,
     decoded,
+    full_service,
     login_of,
     slug,
-    whole,
     with_account,
 )
 from tests.support.stack.stage import Object, Stage, condition, until
@@ -42,7 +42,7 @@ DELETED_BEFORE = (
 async def test_keystoneservice_can_log_in_and_its_deletion_leaves_nothing(
     real_stack: Stage, register: Register, namespace: str
 ) -> None:
-    service, audit = whole(register, "service", namespace=namespace), Audit(real_stack.stack)
+    service, audit = full_service(register, "service", namespace=namespace), Audit(real_stack.stack)
     mark = audit.mark()
     await service.place()
     live = await service.is_ready()

@@ -109,7 +109,7 @@ async def test_new_user_is_delivered_only_after_its_backup_and_the_old_one_stays
             )
     try:
         await order.edit(passwordGeneration=2)
-        await order.says("DeliveryReady", "403")
+        await order.wait_for_message("DeliveryReady", "403")
         await order.resync()
         assert (await order.url(), await opens(first), await order.users()) == (first, True, [1, 2])
     finally:

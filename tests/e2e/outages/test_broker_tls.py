@@ -161,7 +161,7 @@ async def test_renewed_ca_of_a_tls_only_broker_is_delivered_to_the_secrets(secur
     await secured.store_certificate("second")
     for order in orders:
         await until(order.delivered, lambda values: values["ca.crt"] == secured.pem("second"))
-        await order.says("VhostReady", "cannot be verified")
+        await order.wait_for_message("VhostReady", "cannot be verified")
     secured.mount_certificate()
     await bus.control("eval", "ssl:clear_pem_cache().")
     for order in orders:

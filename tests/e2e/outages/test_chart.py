@@ -106,9 +106,9 @@ async def test_orders_stay_served_through_a_helm_upgrade_to_standalone_mode_and_
     await product.helm("upgrade", RELEASE, PRODUCT, values=merged(one_pod, {"standalone": {"takeOver": True}}))
     assert await product.get("deployments", "c5c3-orders-worker") is None
     pod = await product.start("standalone")
-    await pod.says(503)
+    await pod.wait_for_readyz(503)
     await product.end("worker", "watcher")
-    await pod.says(200)
+    await pod.wait_for_readyz(200)
 
     await product.helm("upgrade", RELEASE, PRODUCT, values=one_pod)
     await product.end("standalone")
@@ -126,7 +126,7 @@ async def test_orders_stay_served_through_a_helm_upgrade_to_standalone_mode_and_
     programs = [await product.start(name) for name in ("worker", "watcher")]
     await product.end("standalone")
     for program in programs:
-        await program.says(200)
+        await program.wait_for_readyz(200)
     await (await place("chart").place()).is_ready()
     assert await earlier.live() == before
     asked = log.since(mark, f"system:serviceaccount:{SYSTEM}:c5c3-operator")

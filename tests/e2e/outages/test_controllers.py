@@ -21,8 +21,8 @@ from tests.support.stack.services import (
     Service,
     account,
     catalog,
+    full_service,
     slug,
-    whole,
 )
 from tests.support.stack.stage import Order, Stage, condition, until
 
@@ -121,7 +121,7 @@ async def test_catalog_and_account_are_not_ready_until_children_removed_from_the
     real_stack: Stage, register: Register
 ) -> None:
     """The spec changes while the controllers are down. Both blocks report their wait, then become Ready."""
-    service, blocks = whole(register, "swept"), whole(register, "blocks")
+    service, blocks = full_service(register, "swept"), full_service(register, "blocks")
     await asyncio.gather(service.place(), blocks.place())
     await asyncio.gather(service.is_ready(), blocks.is_ready())
     assert service.catalog is not None

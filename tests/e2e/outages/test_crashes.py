@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from tests.support.stack.services import Service, whole
+from tests.support.stack.services import Service, full_service
 from tests.support.stack.stage import Order, Stage, until
 
 pytestmark = pytest.mark.timeout(1800)
@@ -86,7 +86,9 @@ async def exactly_one_of_everything(service: Service, generation: int) -> None:
 @pytest.mark.row("T09", "A11")
 async def test_a_worker_killed_at_any_step_loses_and_duplicates_nothing(real_stack: Stage, register: Register) -> None:
     """Four are made, four rotated and four deleted, one after the other, so that each kill finds them elsewhere."""
-    made, rotated, deleted = ([whole(register, stem) for _ in range(4)] for stem in ("made", "rotated", "deleted"))
+    made, rotated, deleted = (
+        [full_service(register, stem) for _ in range(4)] for stem in ("made", "rotated", "deleted")
+    )
     await asyncio.gather(*(service.place() for service in (*rotated, *deleted)))
     await asyncio.gather(*(service.is_ready() for service in (*rotated, *deleted)))
 
@@ -122,8 +124,8 @@ async def test_keystoneservices_changed_while_watcher_and_temporal_are_down_are_
     real_stack: Stage, register: Register
 ) -> None:
     """One is made, one deleted, one edited and one rotated in the meantime."""
-    deleted, edited, rotated = (whole(register, "before") for _ in range(3))
-    created = whole(register, "meanwhile")
+    deleted, edited, rotated = (full_service(register, "before") for _ in range(3))
+    created = full_service(register, "meanwhile")
     await asyncio.gather(*(each.place() for each in (deleted, edited, rotated)))
     await asyncio.gather(*(each.is_ready() for each in (deleted, edited, rotated)))
     await real_stack.kill("watcher", "temporal")

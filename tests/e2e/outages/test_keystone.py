@@ -17,7 +17,7 @@ import pytest_asyncio
 from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.stack.entries import endpoints
 from tests.support.stack.scenarios import Scenario, side_by_side
-from tests.support.stack.services import SERVICE_TYPE, Service, account, catalog, whole
+from tests.support.stack.services import SERVICE_TYPE, Service, account, catalog, full_service
 from tests.support.stack.stage import FINALIZER, Object, Order, Plane, Stage, condition, unique, until
 from tests.support.stack.tenants import Ordered, Tenants
 
@@ -77,9 +77,13 @@ async def catalog_and_account_recover_from_an_outage_without_adopting_foreign_re
     Of four orders, one recovers. Two lose their names to foreign resources before K-ORC retries, and one of those is
     deleted at once. The fourth meets another server on Keystone's port.
     """
-    warm = await whole(register, "warm").place()
+    warm = await full_service(register, "warm").place()
     await warm.is_ready()
-    heals, collides, leaves = whole(register, "heals"), whole(register, "collides"), whole(register, "leaves")
+    heals, collides, leaves = (
+        full_service(register, "heals"),
+        full_service(register, "collides"),
+        full_service(register, "leaves"),
+    )
     distrusts = register("distrusts", catalog=catalog("public"))
     everyone = (heals, collides, leaves)
 
@@ -163,8 +167,8 @@ async def a_tenant_recovers_from_an_outage_and_keeps_no_revoked_access(tenants: 
     await asyncio.gather(heals.place(), loses.place(), leaving.delete(), tenant.credential.edit(credentialGeneration=2))
     await asyncio.gather(cleared(heals, "User", "user"), cleared(loses, "User", "user"))
     await cleared(tenant.credential, "ApplicationCredential", "credential-v2")
-    await reader.says("AssignmentReady", "connection refused")
-    await leaving.says("Ready", "stays valid until Keystone responds")
+    await reader.wait_for_message("AssignmentReady", "connection refused")
+    await leaving.wait_for_message("Ready", "stays valid until Keystone responds")
     assert await leaving.child("Secret", "mint-cloud")
     assert condition(await tenant.credential.live(), "Ready")["status"] == "True"
 
@@ -190,7 +194,7 @@ async def entries_recover_from_an_outage_and_a_deletion_during_it_spares_a_forei
 
     yield DOWN
     await asyncio.gather(heals.place(), leaves.place(), new_endpoint.edit(endpoints=endpoints("public", "admin")))
-    await new_endpoint.says("CatalogReady", "has an endpoint with that interface and URL (K-ORC: ")
+    await new_endpoint.wait_for_message("CatalogReady", "has an endpoint with that interface and URL (K-ORC: ")
     assert await new_endpoint.child("Endpoint", "endpoint-admin-plain") is None
     for each in (heals, leaves):
         await each.reads("CatalogReady", "ProbingForCollision")

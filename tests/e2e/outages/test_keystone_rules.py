@@ -59,7 +59,7 @@ async def test_refused_password_is_withdrawn_and_rotating_the_user_fixes_it(real
     user = (await tenant.user.status())["userID"]
     await real_stack.keystone.request("PATCH", f"/users/{user}", {"user": {"password": "set by an administrator"}})
     await tenant.credential.edit(credentialGeneration=2)
-    await tenant.credential.says("CredentialReady", "could lock the user out")
+    await tenant.credential.wait_for_message("CredentialReady", "could lock the user out")
     await tenant.credential.quiet()
     assert "clouds.yaml" not in (await tenant.credential.child("Secret", "mint-cloud")).get("data", {})
     assert 0 < await failures(tenant) < LOCKOUT
@@ -107,7 +107,7 @@ async def test_rotation_blocked_by_keystones_credential_limit_is_reported_after_
     other = tenant.order("KeystoneApplicationCredential", f"{tenant.name}-other", **tenant.pair)
     await tenant.ready()
     await tenant.credential.edit(credentialGeneration=2)
-    assert (await tenant.credential.says("CredentialReady", "403"))["status"] == "True"
+    assert (await tenant.credential.wait_for_message("CredentialReady", "403"))["status"] == "True"
     failed = await tenant.credential.reads("CredentialReady", "CredentialFailed", seconds=200)
     assert "403" in failed["message"]
     assert await tenant.credential.logs_in()

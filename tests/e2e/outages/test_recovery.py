@@ -12,7 +12,7 @@ import pytest
 from deploy.local import kube
 from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.stack.entries import Entry, endpoints
-from tests.support.stack.services import PUSHES, Service, whole
+from tests.support.stack.services import PUSHES, Service, full_service
 from tests.support.stack.stage import Object, Placed, Plane, Stage, until
 from tests.support.stack.tenants import Tenants
 from workflows.api.tenant_store import TENANT_STORE
@@ -36,7 +36,9 @@ async def test_every_order_recovers_within_two_minutes_after_a_keystone_outage(
     password, credential, revoked, leaving = map(tenants, ("password", "credential", "revoked", "leaving"))
     credential.credential.spec["rotation"] = {"gracePeriod": "0s"}
     reader = revoked.order("KeystoneRoleAssignment", f"{revoked.name}-reader", **revoked.pair, role="reader")
-    new_service, rotated_service, leaving_service = (whole(register, stem) for stem in ("new", "rotated", "leaving"))
+    new_service, rotated_service, leaving_service = (
+        full_service(register, stem) for stem in ("new", "rotated", "leaving")
+    )
     new_entry, moved_entry, leaving_entry = (entries("public") for _ in range(3))
     for tenant in (password, credential, revoked, leaving):
         await tenant.ready()
@@ -101,7 +103,7 @@ async def test_deleted_store_of_a_served_plane_is_recreated(
     """The stack's External Secrets sets no finalizer on a store, so the test does what version 2.9 does."""
     here = real_stack.stack
     tenant = tenants("store", **SERVED)
-    service = whole(register, "store", **SERVED)
+    service = full_service(register, "store", **SERVED)
     await tenant.ready()
     await service.place()
     await service.is_ready()

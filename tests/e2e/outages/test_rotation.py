@@ -53,9 +53,9 @@ async def test_new_credentials_are_delivered_and_old_ones_revoked_only_after_the
     async with tenant.stage.without("external-secrets"):
         await tenant.user.backdate("lastPasswordRotation")
         await asyncio.gather(raised.edit(passwordGeneration=2), credential.edit(credentialGeneration=2))
-        await tenant.user.says("UserReady", "the scheduled password rotation waits until")
+        await tenant.user.wait_for_message("UserReady", "the scheduled password rotation waits until")
         await raised.reads("DeliveryReady", "BackupNotSynced")
-        await credential.says("CredentialReady", "the delivered Secret still holds it")
+        await credential.wait_for_message("CredentialReady", "the delivered Secret still holds it")
         assert [await each.delivered() for each in orders] == before
         assert await tenant.user.logs_in()
         assert await credential.logs_in()

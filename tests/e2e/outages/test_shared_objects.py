@@ -72,12 +72,12 @@ async def test_a_role_stays_bound_until_its_last_order_is_deleted(tenants: Tenan
 
     async with allowing(tenant.stage, "missing"):
         await missing.place()
-        await missing.says("AssignmentReady", "created externally")
+        await missing.wait_for_message("AssignmentReady", "created externally")
         conditions = ((await missing.child("Role", "role")) or {})["status"]["conditions"]
         aged = [{**each, "lastTransitionTime": "2020-01-01T00:00:00Z"} for each in conditions]
         await missing.patch_child("Role", "role", {"status": {"conditions": aged}}, "status")
         await missing.handle.signal("resync")
-        await missing.says("AssignmentReady", "may not exist")
+        await missing.wait_for_message("AssignmentReady", "may not exist")
 
         await second.reads("AssignmentReady", "RoleNotAllowed")
         assert await tenant.roles() == {"member"}

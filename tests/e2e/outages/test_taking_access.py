@@ -49,7 +49,7 @@ async def test_each_documented_way_of_taking_access_away_ends_that_access(real_s
         assert await logins() == [True, True]
 
     await shell.follow([one_user])
-    await user.says("UserReady", "is disabled in Keystone")
+    await user.wait_for_message("UserReady", "is disabled in Keystone")
     await user.edit(passwordGeneration=5)
     await until(user.status, lambda status: status["passwordGeneration"] == 5)
     assert await logins() == [False, False]

@@ -20,9 +20,9 @@ from tests.support.stack.services import (
     Service,
     account,
     catalog,
+    full_service,
     login_of,
     slug,
-    whole,
 )
 from tests.support.stack.stage import PLANES, Object, Plane, Stage, condition, unique, until
 
@@ -57,7 +57,7 @@ async def test_account_and_catalog_readded_under_another_name_get_new_keystone_r
     real_stack: Stage, register: Register
 ) -> None:
     """K-ORC would permanently refuse a changed reference and rename the rest in place. Neither may happen."""
-    service, name = whole(register, "renamed"), unique("newer")
+    service, name = full_service(register, "renamed"), unique("newer")
     await service.place()
     await service.is_ready()
     (user,), (project,), (row,) = await asyncio.gather(
@@ -90,7 +90,7 @@ async def test_account_and_catalog_readded_under_another_name_get_new_keystone_r
 
 @pytest.mark.row("S13", "S21")
 async def test_undeclared_child_restored_from_a_backup_is_deleted(real_stack: Stage, register: Register) -> None:
-    service = whole(register, "restored")
+    service = full_service(register, "restored")
     await service.place()
     await service.is_ready()
     role = await kube.get(
@@ -130,10 +130,10 @@ async def test_unlisted_namespace_freezes_its_orders_until_it_is_listed_again(
         await kube.patch(real_stack.stack, "management", PLANES, own_plane.namespace, own_plane.name, change)
 
     frozen, leaves = (
-        whole(register, "frozen", plane=own_plane, namespace="team-b"),
-        whole(register, "leaves", plane=own_plane, namespace="team-b"),
+        full_service(register, "frozen", plane=own_plane, namespace="team-b"),
+        full_service(register, "leaves", plane=own_plane, namespace="team-b"),
     )
-    late = whole(register, "late", plane=own_plane, namespace="team-b")
+    late = full_service(register, "late", plane=own_plane, namespace="team-b")
     await asyncio.gather(frozen.place(), leaves.place())
     ready, _ = await asyncio.gather(frozen.is_ready(), leaves.is_ready())
     before, delivered = await frozen.objects(), await frozen.consumer()
@@ -221,8 +221,8 @@ async def test_deletion_waits_for_failing_children_only_while_the_plane_exists(
     here, secret = real_stack.stack, f"{own_plane.name}-admin-password-cloud"
     ca = keystone.authority_pair(here).certificate.read_text()
     patient, orphan = (
-        whole(register, "patient", plane=own_plane, namespace="team-b"),
-        whole(register, "orphan", plane=own_plane, namespace="team-b"),
+        full_service(register, "patient", plane=own_plane, namespace="team-b"),
+        full_service(register, "orphan", plane=own_plane, namespace="team-b"),
     )
     await asyncio.gather(patient.place(), orphan.place())
     await asyncio.gather(patient.is_ready(), orphan.is_ready())

@@ -15,8 +15,8 @@ from tests.support.stack.services import (
     Service,
     account,
     catalog,
+    full_service,
     login_of,
-    whole,
 )
 from tests.support.stack.stage import Object, Stage, unique, until
 
@@ -40,7 +40,7 @@ async def test_provisioning_stays_within_its_budget_of_requests_and_history_even
     real_stack: Stage, register: Register
 ) -> None:
     """Counted by the API server's audit log and by Temporal, for an order with everything in another namespace."""
-    service, audit = whole(register, "counted"), Audit(real_stack.stack)
+    service, audit = full_service(register, "counted"), Audit(real_stack.stack)
     await _until_idle(audit)
     mark = audit.mark()
     await service.place()
@@ -64,7 +64,7 @@ async def test_deletion_stays_within_its_budget_of_requests_and_history_events(
     real_stack: Stage, register: Register
 ) -> None:
     """Counts until the order is gone. That signals the run again, which may check for a re-created order."""
-    service, audit = whole(register, "counted"), Audit(real_stack.stack)
+    service, audit = full_service(register, "counted"), Audit(real_stack.stack)
     await service.place()
     await service.is_ready()
     await service.quiet()

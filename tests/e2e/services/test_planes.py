@@ -12,7 +12,7 @@ import pytest
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.stack.external import Failing, each_failure, nowhere
-from tests.support.stack.services import Service, account, catalog, whole
+from tests.support.stack.services import Service, account, catalog, full_service
 from tests.support.stack.stage import Object, Plane, Stage, condition, unique, until
 from tests.support.stack.tenants import CHILD_RESOURCES
 from workflows.api.tenant_store import tenant_store
@@ -83,7 +83,7 @@ async def test_each_failure_of_an_external_keystone_has_its_own_reason_and_recov
     """Four planes, broken in four ways after their imports were resolved; each heals when its Secret is mended."""
 
     async def one(failing: Failing) -> None:
-        service = await whole(register, "ext", namespace="team-b", plane=failing.plane).place()
+        service = await full_service(register, "ext", namespace="team-b", plane=failing.plane).place()
         probes = {"catalog": ("Service", "service-probe"), "account": ("Project", "project-probe")}
         for block, which in probes.items():
             failing.is_said(await service.reads(block, failing.reason), await service.child(*which))

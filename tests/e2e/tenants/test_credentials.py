@@ -97,7 +97,9 @@ async def test_a_credential_is_made_and_revoked_on_a_recreated_project(tenants: 
     project, order = tenant.project, tenant.credential
     await tenant.ready()
     await tenant.stage.delete("management", RESOURCES["Project"], project.plane.namespace, f"{project.prefix}project")
-    await project.says("ProjectReady", "Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments")
+    await project.wait_for_message(
+        "ProjectReady", "Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments"
+    )
     for each in (order, tenant.role):
         await each.delete()
         await each.gone()

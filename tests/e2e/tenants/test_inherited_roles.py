@@ -32,7 +32,7 @@ async def test_a_deletion_names_an_inherited_grant_and_ends_once_it_is_removed(r
     roles = (before.role, after.role)
     await asyncio.gather(*(role.delete() for role in roles))
     for role in roles:
-        await role.says("Ready", "inherited")
+        await role.wait_for_message("Ready", "inherited")
 
     findings = json.loads(await shell.run("c5c3-orders audit --plane openstack/cp -o json || true"))["findings"]
     for role in roles:

@@ -21,7 +21,7 @@ async def test_leftover_service_cannot_be_changed_to_a_reserved_type_by_a_new_or
     await entry.strip()
     entry.spec["serviceType"] = reserved
     await entry.place()
-    refusal = await entry.says("CatalogReady", LEFT)
+    refusal = await entry.wait_for_message("CatalogReady", LEFT)
     assert (refusal["status"], refusal["reason"]) == ("False", "CatalogError")
     row = (await real_stack.keystone.request("GET", f"/services/{service}"))["service"]
     assert (row["type"], await entry.rows()) == (first_type, [])
@@ -33,7 +33,7 @@ async def test_leftover_user_cannot_be_renamed_to_a_reserved_name_by_a_new_order
     await user.strip()
     user.spec["userName"] = " glance"
     await user.place()
-    refusal = await user.says("UserReady", LEFT)
+    refusal = await user.wait_for_message("UserReady", LEFT)
     assert (refusal["status"], refusal["reason"]) == ("False", "ServiceAccountError")
     assert (await real_stack.keystone.request("GET", f"/users/{id_}"))["user"]["name"] == user.name
 

@@ -33,7 +33,7 @@ async def delete_credential_after(tenant, **change):
     await tenant.ready()
     await change_user(tenant, **change)
     await tenant.credential.delete()
-    await tenant.credential.says("Ready", "403")
+    await tenant.credential.wait_for_message("Ready", "403")
     assert len(await tenant.credentials()) == 1
 
 

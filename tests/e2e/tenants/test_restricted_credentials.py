@@ -19,7 +19,7 @@ async def test_restricted_credential_has_only_its_role_and_its_requests(tenants:
     order.spec |= {"roles": ["admin"], "accessRules": [{"service": "identity", "method": "GET", "path": "/things/*"}]}
     await tenant.ready(tenant.user, tenant.project, tenant.role)
     await order.place()
-    await order.says("CredentialReady", "lacks a role in spec.roles (admin)")
+    await order.wait_for_message("CredentialReady", "lacks a role in spec.roles (admin)")
 
     await order.edit(roles=["reader"])  # implied by member
     await order.ready_with(credentialGeneration=1)
@@ -55,7 +55,7 @@ async def test_grace_period_outlasts_removed_roles_and_the_loss_of_a_named_role_
             await each.resync()
 
     await tenant.role.delete()
-    await writer.says("CredentialReady", "lacks a role in spec.roles (member)")
+    await writer.wait_for_message("CredentialReady", "lacks a role in spec.roles (member)")
     await order.ready_with(credentialGeneration=2)
     assert await order.logs_in(loaded)
 
@@ -71,7 +71,7 @@ async def test_path_that_keystone_keeps_in_another_case_is_reported_with_a_remed
     await tenant.ready()
     rule["path"] = "/v1/*/backups/**"
     await order.edit(accessRules=[rule])
-    reported = await order.says("CredentialReady", "'/v1/*/Backups/**'")
+    reported = await order.wait_for_message("CredentialReady", "'/v1/*/Backups/**'")
     assert reported["reason"] == "CredentialFailed"
 
     await order.delete()
@@ -99,7 +99,7 @@ async def test_service_with_a_long_description_is_reported_until_that_is_shorten
     order.spec["accessRules"] = [{"service": service["type"], "method": "GET", "path": "/"}]
     try:
         await tenant.ready(tenant.user, tenant.project, tenant.role)
-        await (await order.place()).says("CredentialReady", "255 characters")
+        await (await order.place()).wait_for_message("CredentialReady", "255 characters")
         await keystone.request("PATCH", f"/services/{service['id']}", {"service": {"description": "short"}})
         await order.is_ready(120)
     finally:

@@ -24,7 +24,7 @@ async def test_role_and_credential_report_their_wait_for_a_user_that_cannot_be_s
         await tenant.credential.reads("CredentialReady", "WaitingForUser", seconds=BEFORE_THE_LIMIT)
         await tenant.role.reads("AssignmentReady", "WaitingForUser", seconds=BEFORE_THE_LIMIT)
         if user_is == "paused":
-            await tenant.role.says("AssignmentReady", "it is paused")
+            await tenant.role.wait_for_message("AssignmentReady", "it is paused")
     finally:
         where = (tenant.user.resource, tenant.namespace, tenant.name)
         await kube.patch(real_stack.stack, "management", *where, {"metadata": {"annotations": None}})
@@ -39,4 +39,4 @@ async def test_user_that_is_deleted_alone_names_its_holders_and_they_name_the_de
     await tenant.user.delete()
     await tenant.user.reads("UserReady", "ReferencedByRoleAssignments", seconds=BEFORE_THE_LIMIT)
     await tenant.role.quiet()
-    await tenant.role.says("AssignmentReady", "it is being deleted")
+    await tenant.role.wait_for_message("AssignmentReady", "it is being deleted")

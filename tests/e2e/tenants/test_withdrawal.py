@@ -65,7 +65,7 @@ async def test_scheduled_rotation_waits_while_the_delivered_secret_is_immutable(
     await tenant.ready(user)
     await kube.patch(real_stack.stack, *secret, {"immutable": True})
     await user.backdate("lastPasswordRotation")
-    assert (await user.says("UserReady", "is immutable"))["status"] == "True"
+    assert (await user.wait_for_message("UserReady", "is immutable"))["status"] == "True"
     assert await user.logs_in()
     await real_stack.delete(*secret)
     await user.ready_with(passwordGeneration=2)

@@ -11,7 +11,7 @@ import pytest
 from deploy.local.parts import openbao
 from deploy.local.parts.keystone import REGION, auth_url
 from tests.support.stack.admins import for_keystone
-from tests.support.stack.services import whole
+from tests.support.stack.services import full_service
 from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import unique, until
 
@@ -34,7 +34,7 @@ async def findings(shell, *about):
 
 
 async def test_audit_finds_each_manual_change_and_its_remedy_works(real_stack, tenants, register, shell):
-    keystone, tenant, service = real_stack.keystone, tenants("audited"), whole(register, "audited")
+    keystone, tenant, service = real_stack.keystone, tenants("audited"), full_service(register, "audited")
     await asyncio.gather(tenant.ready(), service.place())
     await service.is_ready()
     (user,), (project,) = await keystone.users(name=tenant.name), await keystone.projects(name=tenant.name)

@@ -32,7 +32,7 @@ async def test_only_an_orders_own_secret_is_printed_and_only_with_the_right_to_i
             assert (await run(here, "credentials", order.workflow_id, "password")).out == delivered["password"]
 
         await rival.place()
-        await rival.says("DeliveryReady", "holds the credential of KeystoneService")
+        await rival.wait_for_message("DeliveryReady", "holds the credential of KeystoneService")
         read = [{"apiGroups": ["c5c3.io"], "resources": ["*"], "verbs": ["get"]}]
         await kube.grant(here, "management", "viewer", role="stack:viewer", rules=read)
         for words, login, code, text in (

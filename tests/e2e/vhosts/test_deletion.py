@@ -114,7 +114,7 @@ async def test_a_protected_vhost_is_reported_and_can_be_retained_instead(bus):
     ):
         pytest.skip("this broker is older than RabbitMQ 4.1")
     await order.delete()
-    await order.says("Ready", "protected_from_deletion")
+    await order.wait_for_message("Ready", "protected_from_deletion")
     await order.edit(deletionPolicy="Retain")
     await order.remove()
     assert await order.row()
@@ -131,7 +131,7 @@ async def test_order_moves_to_the_planes_new_rabbitmq_cluster_once_the_former_is
     assert (await order.resync())["ready"]
     await bus.stage.delete("management", rabbitmq.CLUSTERS, namespace, "rabbitmq")
     await order.resync()
-    await order.says("VhostReady", f"RabbitmqCluster {namespace}/second")
+    await order.wait_for_message("VhostReady", f"RabbitmqCluster {namespace}/second")
     await order.ready_with(passwordGeneration=2)
     assert await opens(await order.url())
 
@@ -161,7 +161,7 @@ async def test_deleting_a_refused_order_with_the_same_hash_leaves_the_other_vhos
     await bus.ground.assign(*({"namespace": name} for name in names))
     await (await owner.place()).is_ready()
     async with connect(await owner.url()) as client:
-        await (await refused.place()).says("VhostReady", "refusing to adopt")
+        await (await refused.place()).wait_for_message("VhostReady", "refusing to adopt")
         await refused.delete()
         await refused.gone()
         assert await is_open(client)

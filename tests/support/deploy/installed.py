@@ -115,7 +115,7 @@ class Installed:
     async def run(self, name: str) -> Program:
         """Starts the program, and waits until it is ready."""
         program = await self.start(name)
-        await program.says(200)
+        await program.wait_for_readyz(200)
         return program
 
     async def end(self, *names: str) -> None:

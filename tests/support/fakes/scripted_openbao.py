@@ -71,7 +71,7 @@ class ScriptedOpenBao:
             "tls.key": self.client.key.read_bytes(),
         }
 
-    def says(self, what: str, status: int, body: Any = None, *, location: str = "") -> None:
+    def answer(self, what: str, status: int, body: Any = None, *, location: str = "") -> None:
         self.answers[what] = (status, body if isinstance(body, bytes) else json.dumps(body).encode(), location)
 
     @property
@@ -90,8 +90,8 @@ def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[S
     ca = signed(ca, folder) if intermediate else ca
     pair = issue(ca, folder, f"server{len(hosts)}", hosts or ("localhost", "127.0.0.1"))
     made = ScriptedOpenBao(0, ca, issue(ca, folder, "client"))
-    made.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
-    made.says(f"POST {REVOKE_SELF}", 204, b"")
+    made.answer(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
+    made.answer(f"POST {REVOKE_SELF}", 204, b"")
 
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"

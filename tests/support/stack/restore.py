@@ -78,7 +78,7 @@ async def restore_and_delete(
     generations = [2, 3] if older else [2]
     await until(tenant.credentials, lambda found: sorted(int(each["name"][-1]) for each in found) == generations)
     if older:
-        await credential.says("CredentialReady", f"{credential.prefix}credential-v2")
+        await credential.wait_for_message("CredentialReady", f"{credential.prefix}credential-v2")
     assert await database.sql(await database.delivered(), f"SELECT * FROM {table}") == [(42,)]
     await until(vhost.users, [3 if older else 2].__eq__)
     assert (await vhost.receive(), await opens(saved_url), list(await entry.urls())) == ("kept", False, ["public"])

@@ -52,9 +52,9 @@ async def restore_after_changes(stage: Stage, shell: Shell, tenants, register, *
             assert "Next:" in await shell.run("c5c3-orders after-restore")
         await backup.reconciled()
         assert await keystone_rows(stage) == before
-        await disabled.user.says("UserReady", "is disabled in Keystone")
-        await renamed.user.says("UserReady", "was renamed")
-        await deleted.user.says("UserReady", "is gone from Keystone")
+        await disabled.user.wait_for_message("UserReady", "is disabled in Keystone")
+        await renamed.user.wait_for_message("UserReady", "was renamed")
+        await deleted.user.wait_for_message("UserReady", "is gone from Keystone")
         findings = await shell.run("! c5c3-orders audit --resync")
         assert deleted.project.workflow_id in findings
         assert disabled.credential.prefix not in findings

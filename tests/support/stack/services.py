@@ -55,8 +55,8 @@ def account(project: str, *roles: str, create: bool = True, **more: object) -> O
     return {"project": {"name": project, "create": create}, **({"roles": list(roles)} if roles else {}), **more}
 
 
-def whole(register: Callable[..., Service], stem: str, **where: object) -> Service:
-    """An unplaced registration with everything: two endpoints, a created project and two roles."""
+def full_service(register: Callable[..., Service], stem: str, **where: object) -> Service:
+    """An unplaced KeystoneService with two endpoints, a created project and two roles."""
     return register(
         stem,
         catalog=catalog("public", "internal"),

@@ -128,7 +128,7 @@ class Ordered(Placed):
         where = (CHILD_RESOURCES[kind], self.plane.namespace, f"{self.prefix}{suffix}")
         await kube.patch(self.stage.stack, "management", *where, change, sub)
 
-    async def says(self, type_: str, text: str, seconds: float = PATIENCE) -> Object:
+    async def wait_for_message(self, type_: str, text: str, seconds: float = PATIENCE) -> Object:
         """Waits until the condition's message contains the text, and returns the condition."""
         found = await until(self.live, lambda live: text in condition(live, type_).get("message", ""), seconds)
         return condition(found, type_)

@@ -423,7 +423,7 @@ class Story:
         """Checks that no order is still refused, and that only what a person has disabled is disabled."""
         for ref in self.all_refs():
             live = await self.world.find(ref)
-            assert ACCESS_REVOKED not in _says(live), f"{ref.name!r} is still refused: {_says(live)}"
+            assert ACCESS_REVOKED not in _conditions_text(live), f"{ref.name!r} is still refused: {_says(live)}"
         for id_, row in self.made_for_orders().items():
             assert row.fields.get("enabled", True) or id_ in self.disabled, f"{row.maker} stays disabled"
 
@@ -489,7 +489,7 @@ class Story:
     def _note_lost_ids(self) -> None:
         """Records the users and services that K-ORC 3 is about to create again, after a 404 for their id."""
         for (plural, _, name), live in self.admin.objects.items():
-            if plural in ("users", "services") and "deleted externally" in _says(live):
+            if plural in ("users", "services") and "deleted externally" in _conditions_text(live):
                 self._remade.add(f"{live['kind']} {name}")
 
     async def nothing_is_left(self) -> None:
@@ -522,7 +522,7 @@ def _is_served(live: Object) -> bool:
     return ready(live) and "deletionTimestamp" not in live["metadata"]
 
 
-def _says(live: Object | None) -> str:
+def _conditions_text(live: Object | None) -> str:
     conditions = ((live or {}).get("status") or {}).get("conditions") or []
     return "; ".join(f"{each['reason']}: {each['message']}" for each in conditions)
 

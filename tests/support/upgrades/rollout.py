@@ -55,7 +55,7 @@ class Rollout(Product):
         })  # fmt: skip
         self.programs.append(program)
         await program.start(module, **more)
-        await program.says(200)
+        await program.wait_for_readyz(200)
         return program
 
     async def worker(self, build: str = "", release: str = "", **more: str) -> Program:

@@ -67,7 +67,7 @@ def part(name: str, *, of: OrderRef | None = None, namespace: str = "openstack",
     }
 
 
-def says(found: Object, type_: str, status: str, **more: Any) -> Object:
+def with_condition(found: Object, type_: str, status: str, **more: Any) -> Object:
     """The object with this condition at its current generation."""
     generation = found["metadata"].get("generation")
     condition = {"type": type_, "status": status, "reason": "R", "message": "m", "observedGeneration": generation}

@@ -47,7 +47,7 @@ class Program:
     async def ended(self, seconds: float = 60) -> int:
         return await asyncio.to_thread(self.process.wait, seconds)
 
-    async def says(self, word: str) -> None:
+    async def wait_for_log(self, word: str) -> None:
         for _ in range(600):
             if any(word in line for line in self.said()):
                 return

@@ -72,7 +72,7 @@ class Program:
         except aiohttp.ClientError:
             return 0, ""
 
-    async def says(self, status: int, text: str = "", seconds: float = 90) -> None:
+    async def wait_for_readyz(self, status: int, text: str = "", seconds: float = 90) -> None:
         """Waits for this response from /readyz. An empty text matches any body."""
         end = time.monotonic() + seconds
         while (said := await self.readyz()) != (status, text or said[1]):

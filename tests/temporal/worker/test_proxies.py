@@ -95,7 +95,7 @@ def test_an_unusable_proxy_is_named_without_its_password(value: str, monkeypatch
 
 async def test_api_server_is_reached_through_the_proxy(proxy: Proxy, tmp_path: Path) -> None:
     with serving(tmp_path, "api.test") as server:
-        server.says("GET /version", 200, {"gitVersion": "v1"})
+        server.answer("GET /version", 200, {"gitVersion": "v1"})
         content = config(server, {"server": "https://api.test:6443"})
         with pytest.raises(ClusterError, match=f"through the proxy http://{proxy.address}: the proxy answered 502"):
             await logs_in(server, await target(content))

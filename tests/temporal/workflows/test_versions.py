@@ -71,7 +71,7 @@ class Rollout:
         service = self.env.client.workflow_service
         await once_it_polls(lambda: service.set_worker_deployment_ramping_version(request))
 
-    async def says(self, build: str, served: bool = False) -> tuple[int, str]:
+    async def routing(self, build: str, served: bool = False) -> tuple[int, str]:
         return await versions._routing(self.env.client, self.queue, build, served)
 
     async def builds(self) -> list[str]:
@@ -114,16 +114,16 @@ async def test_waiting_order_moves_to_the_current_version_and_uses_its_code_afte
         await flow.send_signal()
         await rollout.make_current("1")  # no worker serves it before this
         await flow.settled()
-        level, words = await rollout.says("1")
+        level, words = await rollout.routing("1")
         assert (level, "is current" in words) == (logging.INFO, True)
         async with rollout.version("2", GUARDED):
             await rollout.ramp("2", 0)
-            assert "is ramping: it gets 0 % of the orders" in (await rollout.says("2"))[1]
+            assert "is ramping: it gets 0 % of the orders" in (await rollout.routing("2"))[1]
             await flow.resync_now()
             assert set(await rollout.builds()) == {"1"}
             await rollout.make_current("2")
-            assert (await rollout.says("1", served=True))[1].endswith("gets no more orders: version 2 is current")
-            level, words = await rollout.says("1")
+            assert (await rollout.routing("1", served=True))[1].endswith("gets no more orders: version 2 is current")
+            level, words = await rollout.routing("1")
             assert level == logging.WARNING
             assert f"set-current-version --address {rollout.env.client.service_client.config.target_host}" in words
     async with rollout.version("2", GUARDED):

@@ -99,7 +99,7 @@ async def holding(moment: str, folder: Path) -> AsyncIterator[Holder]:
     for each in (given, home, folder / "tmp"):
         each.mkdir()
     with serving(given) as server:
-        server.says(f"GET {ROLE}", 200, {"data": {}})
+        server.answer(f"GET {ROLE}", 200, {"data": {}})
         server.delay = 30 if moment == "login" else 0
         (given / "token").write_text(JWT)
         user = issue(server.ca, given, "user")

@@ -37,7 +37,7 @@ from workflows.api.kinds import KEYSTONE_PROJECT
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ScriptedOpenBao]:
     """An HTTPS server that requires a client certificate."""
     with serving(tmp_path_factory.mktemp("server")) as made:
-        made.says("GET /version", 200, {"gitVersion": "v1"})
+        made.answer("GET /version", 200, {"gitVersion": "v1"})
         yield made
 
 
@@ -205,8 +205,8 @@ async def test_bad_registrations_do_not_hide_orders_from_the_uninstall_guard(
         return json.dumps(config(server, {"server": url}, {"token": "t\n"})).encode()
 
     url, order = server.bao.server, {"metadata": {"namespace": "team-a", "name": "one"}}
-    server.says(f"GET {KEYSTONE_PROJECT.path('team-a')}?limit=500", 200, {"metadata": {}, "items": [order]})
-    server.says("GET /portal/version", 200, b"<html>")
+    server.answer(f"GET {KEYSTONE_PROJECT.path('team-a')}?limit=500", 200, {"metadata": {}, "items": [order]})
+    server.answer("GET /portal/version", 200, b"<html>")
     async with scripted.serving() as (home, _):
         home.of("secrets").objects = [
             secret("emptied", kubeconfig=at(url), namespaces=b""),

@@ -83,7 +83,7 @@ async def test_requests_are_counted_by_method_and_status_code(
         return Counter({(s.labels["method"], s.labels["code"]): int(s.value) for s in samples if s.name == name})
 
     before = counted()
-    server.says(f"GET {ROLE}", 503, {"errors": ["Vault is sealed"]})
+    server.answer(f"GET {ROLE}", 503, {"errors": ["Vault is sealed"]})
     await refusal(client, server)
     await refusal(client, server, bao=Bao(server="https://127.0.0.1:9"))
     assert counted() - before == Counter(
@@ -105,8 +105,8 @@ async def test_session_logs_in_sends_its_token_and_revokes_it_at_the_end(
     server: ScriptedOpenBao, client: OpenBao
 ) -> None:
     wanted = role("a", "openstack")
-    server.says(f"GET {ROLE}", 200, {"data": {**wanted, "default_ttl": 172800}})
-    server.says(f"POST {ROLE}", 204, b"")
+    server.answer(f"GET {ROLE}", 200, {"data": {**wanted, "default_ttl": 172800}})
+    server.answer(f"POST {ROLE}", 204, b"")
     async with client.session(server.bao, server.pair, soon()) as session:
         assert await session.read_role(NAME) == wanted
         await session.write_role(NAME, wanted)
@@ -124,7 +124,7 @@ async def test_session_logs_in_sends_its_token_and_revokes_it_at_the_end(
 async def test_auth_mount_and_namespace_come_from_the_secret_store(
     server: ScriptedOpenBao, client: OpenBao, mount: str
 ) -> None:
-    server.says("POST /v1/auth/k/login", 200, {"auth": {"client_token": TOKEN}})
+    server.answer("POST /v1/auth/k/login", 200, {"auth": {"client_token": TOKEN}})
     store = {"mount": mount, "namespace": "ns", "server": f"{server.bao.server}/"}
     async with client.session(server.bao.model_copy(update=store), server.pair, soon()):
         pass
@@ -155,7 +155,7 @@ async def test_a_refused_login_names_role_and_audience(
 ) -> None:
     claims = base64.urlsafe_b64encode(b'{"sub": "system:serviceaccount:a:b", "aud": ["vault"]}').decode().rstrip("=")
     (tmp_path / "token").write_text(f"head.{claims}.signature")
-    server.says(f"POST {LOGIN}", 403, {"errors": ["permission denied"]})
+    server.answer(f"POST {LOGIN}", 403, {"errors": ["permission denied"]})
     text = str(await refusal(client, server))
     assert "c5c3-operator must accept the worker's token (subject system:serviceaccount:a:b, audience vault)" in text
 
@@ -188,9 +188,9 @@ CREDS = f"/v1/database/mariadb/creds/{NAME}"
     ],
 )
 async def test_error_begins_with_the_system_at_fault_and_is_retried(server, client, error, beginning, needs_setup):
-    server.says(f"POST {ROLE}", 204, b"")
-    server.says(f"GET {CREDS}", 500, {"errors": [error]})
-    server.says(f"POST /v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}", 400, {"errors": [error]})
+    server.answer(f"POST {ROLE}", 204, b"")
+    server.answer(f"GET {CREDS}", 500, {"errors": [error]})
+    server.answer(f"POST /v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}", 400, {"errors": [error]})
     async with client.session(server.bao, server.pair, soon()) as session:
         for request in (session.run(NAME, claiming("a", "key", "openstack")), session.revoke(NAME)):
             with pytest.raises(OpenBaoError, match=f"^{beginning}") as caught:
@@ -205,11 +205,11 @@ async def test_foreign_schema_is_recognized_from_the_servers_error_message(
 ) -> None:
     asking = claiming("a", "key", "openstack")
     for method in ("POST", "DELETE"):
-        server.says(f"{method} {ROLE}", 204, b"")
+        server.answer(f"{method} {ROLE}", 204, b"")
     async with client.session(server.bao, server.pair, soon()) as session:
-        server.says(f"GET {CREDS}", 200, {"data": {"username": "v-none", "password": "none"}})
+        server.answer(f"GET {CREDS}", 200, {"data": {"username": "v-none", "password": "none"}})
         assert await session.run(NAME, asking)
-        server.says(f"GET {CREDS}", 500, {"errors": [f"1 error occurred:\n\t* {words}\n\n"]})
+        server.answer(f"GET {CREDS}", 500, {"errors": [f"1 error occurred:\n\t* {words}\n\n"]})
         assert not await session.run(NAME, asking)
     assert server.calls[1:-1] == [f"POST {ROLE}", f"GET {CREDS}", f"DELETE {ROLE}"] * 2
     assert server.asked[1].body == asking
@@ -229,8 +229,8 @@ async def test_unexpected_response_to_a_schema_claim_raises_an_error(
     server: ScriptedOpenBao, client: OpenBao, status: int, words: str, said: str, transient: bool
 ) -> None:
     for method in ("POST", "DELETE"):
-        server.says(f"{method} {ROLE}", 204, b"")
-    server.says(f"GET {CREDS}", status, {"errors": [words]})
+        server.answer(f"{method} {ROLE}", 204, b"")
+    server.answer(f"GET {CREDS}", status, {"errors": [words]})
     async with client.session(server.bao, server.pair, soon()) as session:
         with pytest.raises(OpenBaoError, match=said) as caught:
             await session.run(NAME, claiming("a", "key", "openstack"))
@@ -241,7 +241,7 @@ async def test_unexpected_response_to_a_schema_claim_raises_an_error(
 @pytest.mark.row("M25")
 async def test_failed_revocation_raises_a_transient_error(server: ScriptedOpenBao, client: OpenBao) -> None:
     path = f"/v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}"
-    server.says(f"POST {path}", 400, {"errors": ["failed to revoke: dial tcp: connect: connection refused"]})
+    server.answer(f"POST {path}", 400, {"errors": ["failed to revoke: dial tcp: connect: connection refused"]})
     async with client.session(server.bao, server.pair, soon()) as session:
         with pytest.raises(UsersStay, match="connection refused") as caught:
             await session.revoke(NAME)
@@ -250,7 +250,7 @@ async def test_failed_revocation_raises_a_transient_error(server: ScriptedOpenBa
 
 @pytest.mark.row("B02")
 async def test_response_404_for_an_unmounted_path_is_an_error(server: ScriptedOpenBao, client: OpenBao) -> None:
-    server.says(f"GET {ROLE}", 404, {"errors": ["no handler for route 'database/mariadb/roles/x'"]})
+    server.answer(f"GET {ROLE}", 404, {"errors": ["no handler for route 'database/mariadb/roles/x'"]})
     error = await refusal(client, server)
     assert error.status == 404
     assert not error.transient
@@ -275,7 +275,7 @@ async def test_response_404_for_an_unmounted_path_is_an_error(server: ScriptedOp
 async def test_error_names_status_method_path_and_openbaos_message(
     server: ScriptedOpenBao, client: OpenBao, status: int, body: Any, words: str, transient: bool
 ) -> None:
-    server.says(f"GET {ROLE}", status, body)
+    server.answer(f"GET {ROLE}", status, body)
     error = await refusal(client, server)
     assert str(error) == f"OpenBao answered {status} to GET database/mariadb/roles/{NAME}: {words}"
     assert (error.status, error.transient) == (status, transient)
@@ -289,27 +289,27 @@ async def test_redirect_of_a_standby_is_followed_once_and_only_over_trusted_tls(
 ) -> None:
     """One redirect is followed, with the same method, body, token, CA and certificate, and only over TLS."""
     with serving(tmp_path) as active:  # of the same authority, which is in the folder
-        server.says(f"POST {ROLE}", status, location=f"{active.bao.server}{ROLE}")
-        active.says(f"POST {ROLE}", 204, b"")
-        active.says(f"POST {REVOKE_SELF}", 204, b"")
+        server.answer(f"POST {ROLE}", status, location=f"{active.bao.server}{ROLE}")
+        active.answer(f"POST {ROLE}", 204, b"")
+        active.answer(f"POST {REVOKE_SELF}", 204, b"")
         async with client.session(server.bao, server.pair, soon()) as session:
             await session.write_role(NAME, role("a", "openstack"))
         assert active.calls == [f"POST {ROLE}", f"POST {REVOKE_SELF}"], "and whoever answered is asked on"
         asked = active.asked[0]
         assert (asked.method, asked.body) == ("POST", role("a", "openstack"))
         assert asked.headers["X-Vault-Token"] == TOKEN
-        active.says(f"GET {ROLE}", status, location=f"{server.bao.server}{ROLE}")
-        server.says(f"GET {ROLE}", status, location=f"{active.bao.server}{ROLE}")
+        active.answer(f"GET {ROLE}", status, location=f"{server.bao.server}{ROLE}")
+        server.answer(f"GET {ROLE}", status, location=f"{active.bao.server}{ROLE}")
         error = await refusal(client, server)
         assert (error.status, error.transient) == (status, True)
         assert active.calls.count(f"GET {ROLE}") == 1
     for elsewhere in (f"http://127.0.0.1:{server.port}{ROLE}", "ftp://x", "https://[", "//", ""):
-        server.says(f"GET {ROLE}", status, location=elsewhere)
+        server.answer(f"GET {ROLE}", status, location=elsewhere)
         assert (await refusal(client, server)).transient
     other = authority(tmp_path / "other", "ca")
     with serving(tmp_path / "other") as stranger:
         assert stranger.ca == other
-        server.says(f"GET {ROLE}", status, location=f"{stranger.bao.server}{ROLE}")
+        server.answer(f"GET {ROLE}", status, location=f"{stranger.bao.server}{ROLE}")
         assert "certificate verify failed" in str(await refusal(client, server))
         assert stranger.asked == []
 
@@ -319,7 +319,7 @@ async def test_redirect_of_a_standby_is_followed_once_and_only_over_trusted_tls(
 async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
     server: ScriptedOpenBao, client: OpenBao, status: int
 ) -> None:
-    server.says(f"POST {ROLE}", status, location=f"{server.bao.server}{ROLE}")
+    server.answer(f"POST {ROLE}", status, location=f"{server.bao.server}{ROLE}")
     async with client.session(server.bao, server.pair, soon()) as session:
         with pytest.raises(OpenBaoError, match=f"answered {status} to POST"):
             await session.write_role(NAME, role("a", "openstack"))
@@ -328,7 +328,7 @@ async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
 
 @pytest.mark.row("B02")
 async def test_errors_name_the_setup_scripts_and_redact_our_tokens(server: ScriptedOpenBao, client: OpenBao) -> None:
-    server.says(f"POST {LOGIN}", 403, {"errors": [f"permission denied for {JWT}"]})
+    server.answer(f"POST {LOGIN}", 403, {"errors": [f"permission denied for {JWT}"]})
     error = await refusal(client, server)
     assert error.transient, "OpenBao answers so, too, while it cannot reach the API server"
     text = str(error)
@@ -342,26 +342,26 @@ async def test_errors_name_the_setup_scripts_and_redact_our_tokens(server: Scrip
     ):
         assert word in text
     assert server.calls == [f"POST {LOGIN}"], "there was no token to give back"
-    server.says(f"POST {LOGIN}", 400, {"errors": ['invalid role name "c5c3-operator"']})
+    server.answer(f"POST {LOGIN}", 400, {"errors": ['invalid role name "c5c3-operator"']})
     assert "setup-auth" in str(await refusal(client, server)), "so OpenBao says that the role is missing"
-    server.says(f"POST {LOGIN}", 404, {"errors": ["no handler for route 'auth/kubernetes/management/login'"]})
+    server.answer(f"POST {LOGIN}", 404, {"errors": ["no handler for route 'auth/kubernetes/management/login'"]})
     assert "setup-auth" in str(await refusal(client, server)), "and so, that the mount is"
-    server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
-    server.says(f"GET {ROLE}", 500, f"the token {TOKEN} is odd".encode())
+    server.answer(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
+    server.answer(f"GET {ROLE}", 500, f"the token {TOKEN} is odd".encode())
     assert "the token … is odd" in str(await refusal(client, server))
 
 
 @pytest.mark.row("B02")
 @pytest.mark.parametrize("answer", [{"auth": {}}, {"auth": None}, {}, [], b"not json"])
 async def test_a_login_without_a_token_is_an_error(server: ScriptedOpenBao, client: OpenBao, answer: Any) -> None:
-    server.says(f"POST {LOGIN}", 200, answer)
+    server.answer(f"POST {LOGIN}", 200, answer)
     assert "without a token" in str(await refusal(client, server))
 
 
 async def test_failure_to_revoke_the_token_is_only_logged(
     server: ScriptedOpenBao, client: OpenBao, caplog: pytest.LogCaptureFixture
 ) -> None:
-    server.says(f"POST {REVOKE_SELF}", 500, {"errors": ["busy"]})
+    server.answer(f"POST {REVOKE_SELF}", 500, {"errors": ["busy"]})
     async with client.session(server.bao, server.pair, soon()):
         pass
     assert "could not be revoked" in caplog.text
@@ -435,7 +435,7 @@ async def test_refused_connection_and_unresponsive_server_fail_within_the_deadli
 @pytest.mark.row("B03")
 async def test_slowly_trickling_response_fails_at_the_deadline(server: ScriptedOpenBao, client: OpenBao) -> None:
     """Each byte arrives within the socket timeout, but the whole response is too slow."""
-    server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
+    server.answer(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
     server.drip = 0.4  # twenty seconds in all, less than a request's own limit
     error = await refusal(client, server, until=soon(1))
     assert error.transient
@@ -455,7 +455,7 @@ async def test_expired_client_certificate_is_reported_as_a_transient_error(
 
 @pytest.mark.row("B03")
 async def test_response_over_1_mib_is_refused(server: ScriptedOpenBao, client: OpenBao) -> None:
-    server.says(f"GET {ROLE}", 200, b"x" * (2 << 20))
+    server.answer(f"GET {ROLE}", 200, b"x" * (2 << 20))
     assert "longer than 1 MiB" in str(await refusal(client, server))
 
 
@@ -570,7 +570,7 @@ async def _until(holds: Callable[[], bool]) -> None:
 
 
 async def test_each_request_asks_a_standby_for_the_sessions_latest_write(server, client):
-    server.says(f"POST {ROLE}", 204, b"")
+    server.answer(f"POST {ROLE}", 204, b"")
     async with client.session(server.bao, server.pair, soon()) as session:
         await session.read_role(NAME)
         await session.write_role(NAME, role("a", "openstack"))
@@ -580,7 +580,7 @@ async def test_each_request_asks_a_standby_for_the_sessions_latest_write(server,
 
 
 def test_setup_asks_a_standby_for_its_latest_write(server):
-    server.says(f"POST {ROLE}", 204, b"")
+    server.answer(f"POST {ROLE}", 204, b"")
     pair = (str(server.client.certificate), str(server.client.key))
     setup = Connection(server.bao.server, str(server.ca.certificate), pair, TOKEN).client()
     setup.write_data(ROLE.removeprefix("/v1/"), data={})
@@ -589,8 +589,8 @@ def test_setup_asks_a_standby_for_its_latest_write(server):
 
 
 async def test_role_that_an_older_standby_does_not_have_yet_names_the_remedy(server, client):
-    server.says(f"POST {ROLE}", 204, b"")
-    server.says(f"GET {ROLE.replace('roles', 'creds')}", 400, {"errors": [f"unknown role: {NAME}"]})
+    server.answer(f"POST {ROLE}", 204, b"")
+    server.answer(f"GET {ROLE.replace('roles', 'creds')}", 400, {"errors": [f"unknown role: {NAME}"]})
     async with client.session(server.bao, server.pair, soon()) as session:
         with pytest.raises(OpenBaoError, match="disable_standby_reads"):
             await session.run(NAME, role("a", "openstack"))

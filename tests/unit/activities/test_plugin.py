@@ -36,7 +36,7 @@ ENVIRONMENT = {"PATH": os.defpath, "PYTHONPATH": str(ROOT)}
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ScriptedOpenBao]:
     """An HTTPS server that requires a client certificate."""
     with serving(tmp_path_factory.mktemp("server")) as made:
-        made.says("GET /version", 200, {"gitVersion": "v1"})
+        made.answer("GET /version", 200, {"gitVersion": "v1"})
         yield made
 
 
@@ -103,7 +103,7 @@ async def test_plugin_is_not_rerun_for_each_rejected_request(
 ) -> None:
     monkeypatch.setattr(renewal, "PAUSE_SECONDS", 0)
     monkeypatch.setattr(renewal, "PLUGIN_PAUSE_SECONDS", 3600)
-    server.says(f"GET {KEYSTONE_PROJECT.path('a', 'b')}", 401, {"kind": "Status", "reason": "Unauthorized"})
+    server.answer(f"GET {KEYSTONE_PROJECT.path('a', 'b')}", 401, {"kind": "Status", "reason": "Unauthorized"})
     cluster = await connect_management(saved(plugin, config(server, user=plugin.user())))
     for _ in range(3):
         with pytest.raises(ClusterError, match="401 Unauthorized"):

@@ -165,7 +165,7 @@ async def test_an_idle_client_is_usable_again_once_it_has_the_new_ca(
     former = {"certificate-authority-data": encoded(authority(tmp_path, "former").certificate.read_bytes())}
     file = tmp_path / "config"
     with serving(tmp_path) as server:
-        server.says("GET /version", 200, {"gitVersion": "v1"})
+        server.answer("GET /version", 200, {"gitVersion": "v1"})
         file.write_text(json.dumps(config(server, former)))
         cluster = await connect_management(file)
         with pytest.raises(ClusterError):

@@ -56,6 +56,6 @@ async def test_only_a_failure_of_openbao_is_an_error(told, tmp_path, status, tex
 
     (tmp_path / "token").write_text("a.b.c")
     with scripted_openbao.serving(tmp_path) as server:
-        server.says(f"GET {ROLE}", status, {"errors": [text]})
+        server.answer(f"GET {ROLE}", status, {"errors": [text]})
         spans = await spans_of_a_step(told, read_role)
     assert spans["GET database"].status.is_ok == is_ok

@@ -54,12 +54,12 @@ async def delete(story, name):
 
 
 def play(scenario):
-    async def whole():
+    async def begin_and_play():
         story = Databases(V2_6)
         await story.begins()
         await scenario(story)
 
-    clock.run(whole())
+    clock.run(begin_and_play())
 
 
 ENDS = pytest.mark.parametrize("end", [rotate_now, revoke, delete])

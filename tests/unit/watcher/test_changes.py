@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.watcher.objects import Object, child, order, part, plane, ready, says, secret, service
+from tests.support.watcher.objects import Object, child, order, part, plane, ready, secret, service, with_condition
 from watcher import changes
 from workflows.logins.passwords import GENERATION
 
@@ -24,9 +24,9 @@ MADE: dict[str, Object] = {
     "order": ready(order(labels={"a": "b"}, annotations={"c5c3.io/x": "1"}, finalizers=["f"])),
     "plane": plane(annotations={"c5c3.io/x": "1"}),
     "child": child(status="False"),
-    "user": says(part("u", of=service(), annotations={GENERATION: "1"}), "Available", "True",
+    "user": with_condition(part("u", of=service(), annotations={GENERATION: "1"}), "Available", "True",
                  resource={"name": "images", "appliedPasswordRef": "p-password-v1"}),
-    "delivery": says(part("d", of=service(), annotations={"a": "b"}), "Ready", "True", syncedResourceVersion="1-a"),
+    "delivery": with_condition(part("d", of=service(), annotations={"a": "b"}), "Ready", "True", syncedResourceVersion="1-a"),
     "secret": secret("s", of=service()),
 }  # fmt: skip
 
@@ -131,16 +131,19 @@ LEAVING: Any = {"deletionTimestamp": "2026-11-30T00:00:00Z"}
 @pytest.mark.parametrize(
     ("found", "well"),
     [
-        (says(part("endpoint"), "Available", "True"), True),
-        (says(part("endpoint", generation=7), "Available", "True"), True),
-        (says(part("endpoint", **LEAVING), "Available", "True"), False),
-        (says(part("endpoint"), "Available", "False"), False),
-        (says(part("endpoint"), "Progressing", "True"), False),
-        (put(says(part("endpoint"), "Available", "True"), "metadata/generation", 2), False),
+        (with_condition(part("endpoint"), "Available", "True"), True),
+        (with_condition(part("endpoint", generation=7), "Available", "True"), True),
+        (with_condition(part("endpoint", **LEAVING), "Available", "True"), False),
+        (with_condition(part("endpoint"), "Available", "False"), False),
+        (with_condition(part("endpoint"), "Progressing", "True"), False),
+        (put(with_condition(part("endpoint"), "Available", "True"), "metadata/generation", 2), False),
         (part("endpoint"), False),
         (put(part("role"), "spec/managementPolicy", "unmanaged"), False),
-        (put(says(part("role"), "Available", "True"), "spec/managementPolicy", "unmanaged"), True),
-        (put(says(part("role", **LEAVING), "Available", "True"), "spec/managementPolicy", "unmanaged"), False),
+        (put(with_condition(part("role"), "Available", "True"), "spec/managementPolicy", "unmanaged"), True),
+        (
+            put(with_condition(part("role", **LEAVING), "Available", "True"), "spec/managementPolicy", "unmanaged"),
+            False,
+        ),
         (put(part("user-probe"), "spec/managementPolicy", "unmanaged"), True),
         (put(part("user-probe", **LEAVING), "spec/managementPolicy", "unmanaged"), True),
         (put(part("a-probe"), "spec/managementPolicy", "managed"), False),
@@ -153,10 +156,10 @@ def test_child_is_healthy_only_if_available_current_and_not_being_deleted(found:
 @pytest.mark.parametrize(
     ("found", "delivered"),
     [
-        (says(part("backup"), "Ready", "True"), True),
-        (says(part("backup"), "Ready", "False"), False),
-        (says(part("backup"), "Deleted", "True"), False),
-        (says(part("backup", **LEAVING), "Ready", "True"), False),
+        (with_condition(part("backup"), "Ready", "True"), True),
+        (with_condition(part("backup"), "Ready", "False"), False),
+        (with_condition(part("backup"), "Deleted", "True"), False),
+        (with_condition(part("backup", **LEAVING), "Ready", "True"), False),
         (part("backup"), False),
     ],
 )
@@ -168,7 +171,7 @@ def test_delivery_object_counts_as_delivered_only_if_ready_and_not_being_deleted
 
 @pytest.mark.parametrize("field", ["uid", "generation", "labels", "annotations", "ownerReferences"])
 def test_digest_of_an_object_changes_with_edits_but_not_with_status_updates(field: str) -> None:
-    found = says(part("endpoint", annotations={"a": "b"}), "Available", "True")
+    found = with_condition(part("endpoint", annotations={"a": "b"}), "Available", "True")
     assert changes.written(put(found, f"metadata/{field}", "other")) != changes.written(found)
     assert changes.written(put(found, "metadata/resourceVersion", "9")) == changes.written(found)
     assert changes.written(put(found, "status", {})) == changes.written(found)
@@ -193,6 +196,6 @@ def test_malformed_objects_do_not_raise(broken: Object) -> None:
     ("status", "reason"), [("False", "Success"), ("True", "TransientError"), ("False", "InvalidConfiguration")]
 )
 def test_available_child_whose_update_failed_is_not_healthy(status: str, reason: str) -> None:
-    found = says(part("endpoint"), "Available", "True")
+    found = with_condition(part("endpoint"), "Available", "True")
     found["status"]["conditions"].append({"type": "Progressing", "status": status, "reason": reason})
     assert changes.healthy(found) is (reason == "Success")

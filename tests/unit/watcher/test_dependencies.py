@@ -8,9 +8,9 @@ from pathlib import Path
 
 from tests.support.fakes import scripted_openbao
 from tests.support.fakes.scripted_apiserver import serving
-from tests.support.watcher.objects import Object, order, part, ready, says, secret
+from tests.support.watcher.objects import Object, order, part, ready, secret, with_condition
 from tests.unit.watcher.test_handler import House
-from tests.unit.watcher.test_planes import whole
+from tests.unit.watcher.test_planes import plane_with_database
 from watcher.queue.probes import Probes
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -31,7 +31,7 @@ def waiting(kind: Kind, reason: str) -> House:
     """Orders a, b and c wait for this reason, and one more order is Ready."""
     house = House()
     status: Object = {"conditions": [{"type": "Some", "status": "False", "reason": reason}]}
-    house.handler(CONTROL_PLANE).listed([whole(1)])
+    house.handler(CONTROL_PLANE).listed([plane_with_database(1)])
     house.handler(kind).listed([ready(order("done")), *({**order(name), "status": status} for name in "abc")])
     return house
 
@@ -43,7 +43,9 @@ def signalled(house: House) -> str:
 def test_store_that_becomes_ready_signals_its_waiting_orders() -> None:
     house = waiting(KEYSTONE_SERVICE, "SecretStoreNotReady")
     for namespace, status, expected in (("team-a", "False", ""), ("team-b", "True", ""), ("team-a", "True", "a b c")):
-        house.handler(SECRET_STORE).on_event("MODIFIED", says(part(STORE, namespace=namespace), "Ready", status))
+        house.handler(SECRET_STORE).on_event(
+            "MODIFIED", with_condition(part(STORE, namespace=namespace), "Ready", status)
+        )
         assert signalled(house) == expected
 
 
@@ -74,7 +76,7 @@ async def test_one_check_that_finds_mariadb_ready_signals_all_orders_that_wait_f
     async with serving() as (server, cluster):
         probes = Probes(house.index, {"": cluster}, house._enqueue)
         for status, expected in (("False", ""), ("True", "a b c")):
-            server.of("mariadbs").objects = [says(part("mariadb"), "Ready", status)]
+            server.of("mariadbs").objects = [with_condition(part("mariadb"), "Ready", status)]
             await probes.round()
             assert signalled(house) == expected
         house.handler(MARIADB_DATABASE).listed([])
@@ -92,7 +94,7 @@ async def test_waiting_orders_are_signalled_as_openbao_unseals_and_recovers(tmp_
             server.of("secrets").objects = [{**part(CLIENT), "data": pair}]
             probes = Probes(house.index, {"": cluster}, house._enqueue)
             for status, expected in ((503, ""), (503, ""), (429, "a b c"), (200, ""), (200, "b")):
-                bao.says(HEALTH, status, {})
+                bao.answer(HEALTH, status, {})
                 await probes.round()
                 assert signalled(house) == expected
             house.handler(MARIADB_DATABASE).on_event("MODIFIED", ready(order("b")))

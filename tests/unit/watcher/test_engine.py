@@ -17,7 +17,19 @@ from aiohttp import web
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, refusal, saying, serving, silent
 from tests.support.waiting import until
-from tests.support.watcher.objects import Object, Recorder, child, order, part, plane, ready, ref, says, secret, service
+from tests.support.watcher.objects import (
+    Object,
+    Recorder,
+    child,
+    order,
+    part,
+    plane,
+    ready,
+    ref,
+    secret,
+    service,
+    with_condition,
+)
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.events.sources import sources_of
@@ -330,7 +342,7 @@ async def test_keystoneservices_are_watched_on_the_management_cluster_even_witho
             await secrets.say("ADDED", secret("images-credentials"))
             await until(lambda: len(rig.signaller.signals) == 2)
             await secrets.say("MODIFIED", secret("theirs"))
-            await rig.server.of("users").say("ADDED", says(part("u", of=service()), "Available", "True"))
+            await rig.server.of("users").say("ADDED", with_condition(part("u", of=service()), "Available", "True"))
             await until(lambda: len(rig.signaller.signals) == 3)
             assert target.of("keystoneservices").requests == []
             # Only the metadata of delivered database Secrets is watched.

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterable, Sequence
 
 import pytest
 
-from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, says, secret
+from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, secret, with_condition
 from watcher.events.handler import EventHandler
 from watcher.events.sources import sources_of
 from watcher.index.orders import Index
@@ -267,9 +267,9 @@ def test_ready_order_ignores_only_events_of_probes_and_of_children_that_become_a
         ("MODIFIED", child(status="True", labels={}), False),
         ("MODIFIED", child(status="True"), False),
         ("MODIFIED", child(status="True", generation=2), False),
-        ("MODIFIED", says(child(generation=2), "Available", "False"), False),
-        ("MODIFIED", says(child(generation=2), "Available", "True"), True),
-        ("MODIFIED", says(child(generation=2, uid="uid-d"), "Available", "True"), False),
+        ("MODIFIED", with_condition(child(generation=2), "Available", "False"), False),
+        ("MODIFIED", with_condition(child(generation=2), "Available", "True"), True),
+        ("MODIFIED", with_condition(child(generation=2, uid="uid-d"), "Available", "True"), False),
         ("MODIFIED", child(status="True", deletionTimestamp="2026-11-30T00:00:00Z"), False),
         ("DELETED", child(status="True"), False),
         ("ADDED", child("b", status="True"), False),

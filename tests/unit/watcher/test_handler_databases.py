@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.watcher.objects import Object, order, plane, says
+from tests.support.watcher.objects import Object, order, plane, with_condition
 from tests.unit.watcher.test_handler import House
 from watcher.events.sources import sources_of
 from workflows.api.kinds import (
@@ -120,7 +120,7 @@ def test_database_child_signals_only_from_the_cluster_and_namespace_of_keystone(
     def change(cluster: str, namespace: str, of: OrderRef) -> set[OrderRef]:
         handler = house.handler(DATABASE, cluster)
         handler.on_event("ADDED", made(of, namespace, name=of.cluster or "home"))
-        handler.on_event("MODIFIED", says(made(of, namespace, name=of.cluster or "home"), "Ready", "False"))
+        handler.on_event("MODIFIED", with_condition(made(of, namespace, name=of.cluster or "home"), "Ready", "False"))
         handler.on_event("DELETED", made(of, namespace, name=of.cluster or "home"))
         return house.changed()
 
@@ -185,9 +185,9 @@ def test_change_of_a_planes_database_credentials_condition_signals_its_orders_ev
 
 def test_database_turning_ready_is_irrelevant_to_a_ready_order_but_a_new_secret_is_not(house: House) -> None:
     house.handler(DATABASE).on_event("ADDED", made(database()))
-    house.handler(DATABASE).on_event("MODIFIED", says(made(database()), "Ready", "True"))
+    house.handler(DATABASE).on_event("MODIFIED", with_condition(made(database()), "Ready", "True"))
     assert house.irrelevant_when_ready[-1]
-    house.handler(DATABASE).on_event("MODIFIED", says(made(database()), "Ready", "False"))
+    house.handler(DATABASE).on_event("MODIFIED", with_condition(made(database()), "Ready", "False"))
     assert not house.irrelevant_when_ready[-1]
     house.handler(SECRET).on_event("ADDED", made(database()))
     house.handler(SECRET).on_event("MODIFIED", made(database(), version="8"))
@@ -290,7 +290,9 @@ def test_edited_store_signals_the_orders_of_its_planes(house: House, kind: Kind)
     stores = house.handler(kind)
     stores.listed([made(None, namespace, name=name, generation=1), made(None, namespace, name="other", generation=1)])
     house.changed()
-    stores.on_event("MODIFIED", says(made(None, namespace, name=name, generation=1, version="8"), "Ready", "True"))
+    stores.on_event(
+        "MODIFIED", with_condition(made(None, namespace, name=name, generation=1, version="8"), "Ready", "True")
+    )
     assert house.changed() == set(), "its controller looks at it every few minutes"
     stores.on_event("MODIFIED", made(None, namespace, name="other", generation=2))
     assert house.changed() == set()

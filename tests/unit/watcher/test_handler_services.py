@@ -4,7 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.watcher.objects import Object, child, order, owned, part, plane, ready, ref, says, secret, service
+from tests.support.watcher.objects import (
+    Object,
+    child,
+    order,
+    owned,
+    part,
+    plane,
+    ready,
+    ref,
+    secret,
+    service,
+    with_condition,
+)
 from tests.unit.watcher.test_handler import DELETING, House
 from watcher.events.sources import sources_of
 from workflows.api.kinds import (
@@ -53,7 +65,7 @@ def said(kind: Kind, found: Object, status: str) -> Object:
     """The object with its controller's status. A Secret has no status and is only written."""
     if kind == SECRET:
         return {**found, "metadata": {**found["metadata"], "resourceVersion": status}}
-    return says(found, "Available" if kind in KORC else "Ready", status)
+    return with_condition(found, "Available" if kind in KORC else "Ready", status)
 
 
 # -- the table ----------------------------------------------------------------------------------------------------
@@ -139,7 +151,7 @@ def test_child_with_only_one_label_signals_no_order(house: House, kind: Kind, la
 def test_korc_project_signals_its_keystoneproject_or_its_keystoneservice(house: House) -> None:
     house.handler(KORC_PROJECT).on_event("ADDED", child("a", of=ref("images"), status="False"))
     assert house.changed() == {ref("images")}
-    house.handler(KORC_PROJECT).on_event("ADDED", says(part("b", of=service()), "Available", "False"))
+    house.handler(KORC_PROJECT).on_event("ADDED", with_condition(part("b", of=service()), "Available", "False"))
     assert house.changed() == {service()}
 
 
@@ -260,7 +272,7 @@ def test_new_keystone_id_of_a_child_is_always_relevant(house: House, kind: Kind,
 
     def known(id_: str) -> Object:
         more = {"id": id_} if field == "id" else {"id": "a", "resource": {field: id_}}
-        return says(part("made", of=service()), "Available", "True", **more)
+        return with_condition(part("made", of=service()), "Available", "True", **more)
 
     house.handler(kind).on_event("ADDED", part("made", of=service()))
     assert irrelevant_when_ready(house, kind, "MODIFIED", known("1")), "the first that is known"
@@ -314,10 +326,12 @@ def test_restored_child_signals_at_once_only_if_it_is_undeclared(house: House, k
 @pytest.mark.parametrize("kind", [KORC_ROLE, KORC_PROJECT, KORC_DOMAIN], ids=lambda kind: kind.kind)
 def test_deleted_import_is_relevant_but_a_deleted_probe_is_not(house: House, kind: Kind) -> None:
     for name, expected in (("images-1-registration-role-x", False), ("images-1-registration-project-probe", True)):
-        found = says({**part(name, of=service()), "spec": {"managementPolicy": "unmanaged"}}, "Available", "True")
+        found = with_condition(
+            {**part(name, of=service()), "spec": {"managementPolicy": "unmanaged"}}, "Available", "True"
+        )
         house.handler(kind).on_event("ADDED", found)
         assert irrelevant_when_ready(house, kind, "DELETED", found) is expected
-    house.handler(kind).listed([says({**part("import", of=service())}, "Available", "True")])
+    house.handler(kind).listed([with_condition({**part("import", of=service())}, "Available", "True")])
     house.changed()
     house.handler(kind).listed([])
     assert house.changed() == {service()}
@@ -328,7 +342,7 @@ def test_deleted_import_is_relevant_but_a_deleted_probe_is_not(house: House, kin
 def test_rotation_request_on_a_user_is_relevant_but_its_completion_is_not(house: House) -> None:
     def user(mark: str, applied: str, generation: int = 1) -> Object:
         made = part("user", of=service(), annotations={GENERATION: mark}, generation=generation)
-        return says(made, "Available", "True", resource={"appliedPasswordRef": f"password-v{applied}"})
+        return with_condition(made, "Available", "True", resource={"appliedPasswordRef": f"password-v{applied}"})
 
     house.handler(KORC_USER).on_event("ADDED", part("user", of=service(), annotations={GENERATION: "1"}))
     assert irrelevant_when_ready(house, KORC_USER, "MODIFIED", user("1", "1"))
@@ -341,7 +355,9 @@ def test_rotation_request_on_a_user_is_relevant_but_its_completion_is_not(house:
 
 @pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
 def test_annotation_change_on_a_delivery_object_is_relevant(house: House, kind: Kind) -> None:
-    made = says(part("made", of=service(), annotations={"a": "b"}), "Ready", "True", syncedResourceVersion="1-a")
+    made = with_condition(
+        part("made", of=service(), annotations={"a": "b"}), "Ready", "True", syncedResourceVersion="1-a"
+    )
     house.handler(kind).on_event("ADDED", made)
     house.changed()
     marked = {**made, "metadata": {**made["metadata"], "annotations": {"a": "c"}}}
@@ -356,7 +372,7 @@ def test_respelled_refresh_interval_does_not_count_as_an_edit(house: House, kind
     made = part("made", of=service())
     house.handler(kind).on_event("ADDED", {**made, "spec": {"refreshInterval": "1h", "data": [1]}})
     house.changed()
-    again = {**says(made, "Ready", "True"), "metadata": {**made["metadata"], "generation": 2}}
+    again = {**with_condition(made, "Ready", "True"), "metadata": {**made["metadata"], "generation": 2}}
     assert irrelevant_when_ready(house, kind, "MODIFIED", {**again, "spec": {"refreshInterval": "1h0m0s", "data": [1]}})
     assert not irrelevant_when_ready(
         house, kind, "MODIFIED", {**again, "spec": {"refreshInterval": "2h0m0s", "data": [1]}}
@@ -393,9 +409,9 @@ def test_malformed_object_does_not_hide_events_of_other_objects(house: House, ki
     """A duration may have any number of leading zeros."""
     odd = {**part("odd", of=service("nobody"), namespace="team-a"), "spec": spec}
     mine = part("mine", of=service(), namespace="team-a")
-    house.handler(kind).listed([odd, says(mine, "Ready", "False")])
+    house.handler(kind).listed([odd, with_condition(mine, "Ready", "False")])
     assert service() in house.changed()
-    house.handler(kind).on_event("MODIFIED", says(odd, "Ready", "False"))
+    house.handler(kind).on_event("MODIFIED", with_condition(odd, "Ready", "False"))
 
 
 def test_the_deletion_of_a_service_signals_the_orders_whose_status_names_it(house: House) -> None:

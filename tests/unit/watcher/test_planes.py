@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.watcher.objects import Object, order, plane, ready, says
+from tests.support.watcher.objects import Object, order, plane, ready, with_condition
 from tests.unit.watcher.test_handler import House
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -22,7 +22,7 @@ from workflows.registry import with_planes
 SERVED = "project service database far role user"
 
 
-def whole(generation: int) -> Object:
+def plane_with_database(generation: int) -> Object:
     found = plane(generation=generation)
     found["spec"]["infrastructure"] = {"database": {"clusterRef": {"name": "mariadb"}}}
     found["spec"]["namespaceAssignments"].append({"namespace": "empty"})
@@ -55,8 +55,8 @@ def whole(generation: int) -> Object:
 def test_plane_edit_and_its_reversal_signal_exactly_the_affected_orders(
     path: str, value: object, signalled: str
 ) -> None:
-    house, edited = House(), whole(2)
-    house.handler(CONTROL_PLANE).listed([whole(1)])
+    house, edited = House(), plane_with_database(2)
+    house.handler(CONTROL_PLANE).listed([plane_with_database(1)])
     house.handler(KEYSTONE_PROJECT).listed([order("project"), order("frozen", "team-b"), order("other", plane="x")])
     house.handler(KEYSTONE_SERVICE).listed([order("service"), order("unlisted", "team-b")])
     house.handler(MARIADB_DATABASE).listed([order("database")])
@@ -68,7 +68,7 @@ def test_plane_edit_and_its_reversal_signal_exactly_the_affected_orders(
     for each in parents:
         inner = inner[int(each) if each.isdigit() else each]
     inner[field] = value
-    for version in (edited, whole(3)):
+    for version in (edited, plane_with_database(3)):
         house.handler(CONTROL_PLANE).on_event("MODIFIED", version)
         assert {ref.name for ref in house.changed()} == set(signalled.split())
 
@@ -114,7 +114,7 @@ def test_a_served_plane_is_signalled_once_when_an_order_meets_a_refused_login() 
     projects = house.handler(KEYSTONE_PROJECT)
     projects.listed([order()])
     for message, signalled in (("first", {"cp"}), ("second", set())):
-        refused = says(order(), "ProjectReady", "False")
+        refused = with_condition(order(), "ProjectReady", "False")
         refused["status"]["conditions"][0] |= {"reason": "AuthenticationFailed", "message": message}
         projects.on_event("MODIFIED", refused)
         assert {ref.name for ref in house.changed()} - {"reporting"} == signalled

@@ -65,7 +65,7 @@ async def test_watcher_waits_for_an_unreachable_cluster_and_stops_on_sigterm(
     }  # fmt: skip
     (tmp_path / "config").write_text(yaml.safe_dump(config))
     one = program(C5C3_KUBECONFIG=str(tmp_path / "config"))
-    await one.says("waiting for the management cluster")
+    await one.wait_for_log("waiting for the management cluster")
     assert (await one.asked("/healthz"))[0] == 200
     status, text = await one.asked("/readyz")
     assert status == 503

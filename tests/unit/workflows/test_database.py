@@ -313,16 +313,16 @@ def test_name_too_long_for_a_label_is_reported_as_invalid() -> None:
 # -- provision ---------------------------------------------------------------------------------------------------------
 
 
-def decided(scene: Scene) -> Decision:
+def decide_on(scene: Scene) -> Decision:
     return provision.decide_prerequisites(scene.want, scene.seen)
 
 
 @pytest.mark.row("M06")
 def test_order_waits_and_writes_nothing_while_mariadb_is_missing_or_not_ready() -> None:
     scene = Scene(ordered())
-    assert "does not exist" in decided(scene).verdict.message
+    assert "does not exist" in decide_on(scene).verdict.message
     scene.put(manifests.mariadb(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Down"}]})
-    decision = decided(scene)
+    decision = decide_on(scene)
     assert (decision.verdict.reason, decision.verdict.requeue_after, decision.writes) == ("ClusterNotReady", 10, ())
     assert "openstack/mariadb is not Ready (Down)" in decision.verdict.message
 
@@ -335,7 +335,7 @@ def test_order_waits_and_writes_nothing_while_mariadb_is_missing_or_not_ready() 
 def test_refused_schema_names_cause_no_writes_and_only_slow_polls(name: str, reason: str) -> None:
     scene = Scene(ordered(order(name)))
     scene.server()
-    decision = decided(scene)
+    decision = decide_on(scene)
     assert (decision.verdict.reason, decision.verdict.requeue_after, decision.writes) == (reason, 600, ())
     assert "Lease" not in decision.verdict.message
 
@@ -357,7 +357,7 @@ def test_a_schema_that_another_database_has_is_a_collision(spec: Object, taken: 
     scene.server()
     name = "reports_db" if "name" not in spec else "somebodys"
     scene.put({"kind": DATABASE, "metadata": {"name": name, "namespace": "openstack"}}, spec=spec)
-    decision = decided(scene)
+    decision = decide_on(scene)
     assert (decision.verdict.reason == "DatabaseCollision") == taken
     assert "somebodys" not in decision.verdict.message
     assert (provision.taken_by(scene.want, scene.seen) == f"Database openstack/{name}") == taken
@@ -369,27 +369,27 @@ def test_same_named_order_on_another_cluster_collides() -> None:
     scene.server()
     twin = ordered(order(cluster="edge-1"))
     scene.put(manifests.database(twin), READY)
-    assert decided(scene).verdict.reason == "DatabaseCollision"
+    assert decide_on(scene).verdict.reason == "DatabaseCollision"
     own = Scene(twin)
     own.server()
     own.put(manifests.database(twin), READY)
-    assert decided(own).verdict.reason == "WaitingForClientCertificate"
+    assert decide_on(own).verdict.reason == "WaitingForClientCertificate"
 
 
 @pytest.mark.row("M09")
 def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> None:
     scene = Scene(ordered())
     scene.server()
-    (write,) = decided(scene).writes
+    (write,) = decide_on(scene).writes
     assert (write.act, write.name) == (Act.CLAIM, manifests.claim(scene.want))
     scene.claims[write.name] = "MariaDBDatabase:team-b/other"
-    decision = decided(scene)
+    decision = decide_on(scene)
     assert (decision.verdict.reason, decision.writes) == ("DatabaseCollision", ())
     assert "team-b" not in decision.verdict.message
     assert f"deleting Lease openstack/{write.name}" in decision.verdict.message
     assert provision.taken_by(scene.want, scene.seen) == "MariaDBDatabase:team-b/other"
     scene.claims[write.name] = scene.want.ref.workflow_id
-    assert decided(scene).verdict.reason == "WaitingForClientCertificate"
+    assert decide_on(scene).verdict.reason == "WaitingForClientCertificate"
     assert manifests.claim(ordered(databaseName="Reports_db")) != manifests.claim(scene.want)
 
 
@@ -398,19 +398,19 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
     scene = Scene(ordered())
     scene.server()
     scene.claims[manifests.claim(scene.want)] = scene.want.ref.workflow_id
-    decision = decided(scene)
+    decision = decide_on(scene)
     assert [(w.act, w.kind.kind) for w in decision.writes] == [
         (Act.APPLY, "ServiceAccount"),
         (Act.APPLY, "Certificate"),
     ]
     assert decision.verdict.reason == "WaitingForClientCertificate"
     scene.client()
-    assert decided(scene).verdict.status
+    assert decide_on(scene).verdict.status
     keys = ("tls.crt", "tls.key", "ca.crt")
     for lacking in keys:
         data = {each: "" if each == lacking else "print" for each in keys}
         scene.put(database_engine.client_secret("openstack"), data=data)
-        decision = decided(scene)
+        decision = decide_on(scene)
         assert (decision.verdict.reason, decision.writes) == ("WaitingForClientCertificate", ())
         assert lacking in decision.verdict.message
 
@@ -422,9 +422,9 @@ def test_edited_certificate_is_repaired_but_added_fields_are_ignored() -> None:
     scene.client()
     spec = {**database_engine.certificate("openstack")["spec"], "revisionHistoryLimit": 1, "renewBefore": "720h0m0s"}
     scene.put(database_engine.certificate("openstack"), spec=spec)
-    assert decided(scene).verdict.status
+    assert decide_on(scene).verdict.status
     scene.put(database_engine.certificate("openstack"), spec={**spec, "duration": "24h"})
-    assert [(w.act, w.kind.kind) for w in decided(scene).writes] == [(Act.APPLY, "Certificate")]
+    assert [(w.act, w.kind.kind) for w in decide_on(scene).writes] == [(Act.APPLY, "Certificate")]
 
 
 def test_service_account_is_not_checked_once_a_credential_exists() -> None:
@@ -433,7 +433,7 @@ def test_service_account_is_not_checked_once_a_credential_exists() -> None:
     scene.client()
     scene.credential()
     del scene.objects[Key(SERVICE_ACCOUNT, "openstack", "order-db-creds")]
-    assert decided(scene).verdict.status
+    assert decide_on(scene).verdict.status
 
 
 def credential(scene: Scene) -> Decision:

@@ -81,7 +81,7 @@ CLAIM, APPLY = (Act.CLAIM, manifests.claim(plane(), "billing")), (Act.APPLY, PRO
 UNLATCH, DETACH, DELETE = (Act.UNLATCH, PROJECT), (Act.DETACH, PROJECT), (Act.DELETE, PROJECT)
 
 
-def says(decision: Decision, reason: str, *writes: tuple[Act, str], requeue_after: float | None = 10) -> str:
+def expect(decision: Decision, reason: str, *writes: tuple[Act, str], requeue_after: float | None = 10) -> str:
     """Asserts the verdict, the writes and the requeue. Returns the message."""
     verdict = decision.verdict
     assert (verdict.type, verdict.status, verdict.reason) == ("ProjectReady", reason == "ProjectProvisioned", reason)
@@ -110,7 +110,7 @@ SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
     ],
 )
 def test_a_reserved_name_is_refused_in_any_spelling_and_nothing_is_created(name: str, spelling: Any) -> None:
-    message = says(ask(name=spelling(name)), "ProjectCollision", requeue_after=600)
+    message = expect(ask(name=spelling(name)), "ProjectCollision", requeue_after=600)
     assert spelling(name) in message
     assert "openstack/cp" in message
 
@@ -121,21 +121,21 @@ def test_a_reserved_name_is_refused_in_any_spelling_and_nothing_is_created(name:
      "service_glance", "xservice-nova"],
 )  # fmt: skip
 def test_names_close_to_reserved_ones_are_served(name: str) -> None:
-    says(ask(name=name), "ProbingForCollision", APPLY_PROBE)
+    expect(ask(name=name), "ProbingForCollision", APPLY_PROBE)
 
 
 def test_reserved_admin_project_name_comes_from_the_planes_spec() -> None:
-    says(ask(name="SYSTEM", projectName="system"), "ProjectCollision", requeue_after=600)
-    says(ask(name="admin", projectName="system"), "ProbingForCollision", APPLY_PROBE)
+    expect(ask(name="SYSTEM", projectName="system"), "ProjectCollision", requeue_after=600)
+    expect(ask(name="admin", projectName="system"), "ProbingForCollision", APPLY_PROBE)
 
 
 def test_refusal_does_not_suggest_deleting_an_order_that_owns_the_planes_admin_project() -> None:
     """The plane may come to use a project that was ordered."""
-    assert "delete this order" in says(
+    assert "delete this order" in expect(
         ask(name="billing", projectName="billing"), "ProjectCollision", requeue_after=600
     )
     for project in (managed(AVAILABLE, id_=PROJECT_ID), managed()):
-        message = says(ask(project, projectName="Billing"), "ProjectCollision", requeue_after=600)
+        message = expect(ask(project, projectName="Billing"), "ProjectCollision", requeue_after=600)
         assert "delete this order" not in message
         assert "spec.korc.adminCredential" in message
 
@@ -144,51 +144,51 @@ def test_refusal_does_not_suggest_deleting_an_order_that_owns_the_planes_admin_p
 
 
 def test_new_order_creates_a_probe_first() -> None:
-    assert "'billing'" in says(ask(), "ProbingForCollision", APPLY_PROBE)
+    assert "'billing'" in expect(ask(), "ProbingForCollision", APPLY_PROBE)
 
 
 def test_a_probe_without_an_answer_is_waited_for() -> None:
-    message = says(ask(probe=probe(*WORKING)), "ProbingForCollision")
+    message = expect(ask(probe=probe(*WORKING)), "ProbingForCollision")
     assert "Waiting for Domain/cp-domain-default to be ready" in message
-    says(ask(probe=probe()), "ProbingForCollision")
+    expect(ask(probe=probe()), "ProbingForCollision")
 
 
 def test_a_wait_on_an_external_plane_names_its_cause() -> None:
     denied = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 401")
-    message = says(ask(probe=probe(denied), external=URL), "AuthenticationFailed")
+    message = expect(ask(probe=probe(denied), external=URL), "AuthenticationFailed")
     assert message == f"{URL}: Expected HTTP 200 but got 401"
-    says(ask(probe=probe(denied)), "ProbingForCollision")
+    expect(ask(probe=probe(denied)), "ProbingForCollision")
 
 
 @pytest.mark.parametrize("conditions", [(AVAILABLE, SUCCESS), stopped(AMBIGUOUS)])
 def test_existing_project_is_never_taken_over(conditions: tuple[dict[str, Any], ...]) -> None:
-    message = says(ask(probe=probe(*conditions)), "ProjectCollision")
+    message = expect(ask(probe=probe(*conditions)), "ProjectCollision")
     for part in ("'billing'", "'Default'", "never taken over", "projectName"):
         assert part in message
 
 
 def test_probe_that_found_a_project_is_recreated_after_a_while() -> None:
     """An import never notices that what it found has gone since."""
-    says(ask(probe=probe(AVAILABLE, age=timedelta(minutes=1))), "ProjectCollision")
-    says(ask(probe=probe(AVAILABLE, age=timedelta(minutes=3))), "ProjectCollision", DROP_PROBE)
+    expect(ask(probe=probe(AVAILABLE, age=timedelta(minutes=1))), "ProjectCollision")
+    expect(ask(probe=probe(AVAILABLE, age=timedelta(minutes=3))), "ProjectCollision", DROP_PROBE)
 
 
 def test_probe_whose_project_was_deleted_is_recreated() -> None:
     """K-ORC stops retrying then, so the order would wait forever."""
     spent = probe(*stopped("resource has been deleted from OpenStack", "UnrecoverableError"), id_="p-9")
-    says(ask(probe=spent), "ProbingForCollision", DROP_PROBE)
-    says(ask(probe=probe(*stopped("bad filter"))), "ProbingForCollision")
+    expect(ask(probe=spent), "ProbingForCollision", DROP_PROBE)
+    expect(ask(probe=probe(*stopped("bad filter"))), "ProbingForCollision")
 
 
 def test_free_name_is_claimed_before_the_project_is_created() -> None:
     free = probe(*ABSENT)
-    says(ask(probe=free), "WaitingForProject", CLAIM)
-    says(ask(probe=free, claimed_by=ORDER.workflow_id), "WaitingForProject", APPLY, DROP_PROBE)
+    expect(ask(probe=free), "WaitingForProject", CLAIM)
+    expect(ask(probe=free, claimed_by=ORDER.workflow_id), "WaitingForProject", APPLY, DROP_PROBE)
 
 
 @pytest.mark.parametrize("holder", ["KeystoneProject:team-b/reporting", "KeystoneProject:team-a/reporting@edge-1", ""])
 def test_a_name_that_another_order_claims_is_a_collision(holder: str) -> None:
-    message = says(ask(probe=probe(*ABSENT), claimed_by=holder), "ProjectCollision")
+    message = expect(ask(probe=probe(*ABSENT), claimed_by=holder), "ProjectCollision")
     assert manifests.claim(plane(), "billing") in message
 
 
@@ -200,15 +200,15 @@ def test_a_foreign_object_under_the_probes_name_is_left_alone() -> None:
             "c5c3.io/keystoneproject-cluster": "edge-1",
         },
     ):
-        message = says(ask(probe=probe(*ABSENT, labels=labels)), "ProjectError")
+        message = expect(ask(probe=probe(*ABSENT, labels=labels)), "ProjectError")
         assert "was not created by this order" in message
     no_cluster = {key: value for key, value in probe().metadata.labels.items() if not key.endswith("-cluster")}
-    says(ask(probe=probe(*ABSENT, labels=no_cluster)), "ProjectError")
+    expect(ask(probe=probe(*ABSENT, labels=no_cluster)), "ProjectError")
 
 
 def test_terminating_probe_is_waited_for_and_a_probe_for_another_name_is_deleted() -> None:
-    says(ask(probe=probe(*ABSENT, deleting=True)), "ProbingForCollision")
-    says(ask(probe=probe(*ABSENT, name="other")), "ProbingForCollision", DROP_PROBE)
+    expect(ask(probe=probe(*ABSENT, deleting=True)), "ProbingForCollision")
+    expect(ask(probe=probe(*ABSENT, name="other")), "ProbingForCollision", DROP_PROBE)
 
 
 # -- the managed project ----------------------------------------------------------------------------------------
@@ -216,7 +216,7 @@ def test_terminating_probe_is_waited_for_and_a_probe_for_another_name_is_deleted
 
 def test_available_project_makes_the_order_ready() -> None:
     decision = ask(managed(AVAILABLE, SUCCESS, id_=PROJECT_ID))
-    assert "'billing'" in says(decision, "ProjectProvisioned", requeue_after=None)
+    assert "'billing'" in expect(decision, "ProjectProvisioned", requeue_after=None)
     assert decision.fields == {"projectID": PROJECT_ID, "projectName": "billing", "domainName": "Default"}
 
 
@@ -235,18 +235,18 @@ def test_the_domain_in_status_is_the_planes_admin_domain() -> None:
     ],
 )
 def test_project_that_is_not_yet_available_is_waited_for(project: Child) -> None:
-    assert project.metadata.name in says(ask(project), "WaitingForProject")
+    assert project.metadata.name in expect(ask(project), "WaitingForProject")
 
 
 def test_a_wait_for_the_project_on_an_external_plane_names_its_cause() -> None:
     project = managed(condition("Progressing", "True", "TransientError", "x509: unknown authority"))
-    assert says(ask(project, external=URL), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
+    assert expect(ask(project, external=URL), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
 
 
 @pytest.mark.parametrize("reason", ["InvalidConfiguration", "UnrecoverableError"])
 def test_terminal_error_is_reported_with_korcs_message_and_not_classified(reason: str) -> None:
     project = managed(*stopped("Expected HTTP 201 but got 409", reason))
-    assert "Expected HTTP 201 but got 409" in says(ask(project, external=URL), "ProjectFailed")
+    assert "Expected HTTP 201 but got 409" in expect(ask(project, external=URL), "ProjectFailed")
 
 
 def test_project_deleted_in_keystone_is_reported_as_failed() -> None:
@@ -257,19 +257,19 @@ def test_project_deleted_in_keystone_is_reported_as_failed() -> None:
         condition("Available", "Unknown", "UnrecoverableError", words),
         id_=PROJECT_ID,
     )
-    assert words in says(ask(gone), "ProjectFailed", APPLY_PROBE)
-    assert words in says(ask(gone, by_id(*GONE)), "ProjectFailed")
+    assert words in expect(ask(gone), "ProjectFailed", APPLY_PROBE)
+    assert words in expect(ask(gone, by_id(*GONE)), "ProjectFailed")
 
 
 def test_a_foreign_project_object_is_left_alone() -> None:
-    message = says(
+    message = expect(
         ask(managed(AVAILABLE, id_=PROJECT_ID, labels={"c5c3.io/keystoneproject-name": "reporting"})), "ProjectError"
     )
     assert "was not created by this order" in message
 
 
 def test_a_project_being_deleted_is_waited_for() -> None:
-    says(ask(managed(AVAILABLE, id_=PROJECT_ID, deleting=True)), "WaitingForProject")
+    expect(ask(managed(AVAILABLE, id_=PROJECT_ID, deleting=True)), "WaitingForProject")
 
 
 def by_id(*conditions: dict[str, Any], of: str = PROJECT_ID, **more: Any) -> Child:
@@ -286,22 +286,22 @@ def test_outdated_project_is_updated_only_after_a_probe_confirms_that_it_exists(
     old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
     for stale in (managed(AVAILABLE, id_=PROJECT_ID, name="older"), korc(AVAILABLE, id_=PROJECT_ID, body=old)):
         decision = ask(stale, known=PROJECT_ID)
-        says(decision, "WaitingForProject", APPLY_PROBE)
+        expect(decision, "WaitingForProject", APPLY_PROBE)
         assert decision.writes[0].body["spec"]["import"] == {"id": PROJECT_ID}
-        says(ask(stale, by_id(*WORKING), known=PROJECT_ID), "WaitingForProject")
-        says(ask(stale, by_id(AVAILABLE, id_=PROJECT_ID), known=PROJECT_ID), "WaitingForProject", APPLY)
-        says(
+        expect(ask(stale, by_id(*WORKING), known=PROJECT_ID), "WaitingForProject")
+        expect(ask(stale, by_id(AVAILABLE, id_=PROJECT_ID), known=PROJECT_ID), "WaitingForProject", APPLY)
+        expect(
             ask(stale, by_id(AVAILABLE, id_=PROJECT_ID, age=timedelta(minutes=3)), known=PROJECT_ID),
             "WaitingForProject",
             DROP_PROBE,
         )
-        says(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0"), known=PROJECT_ID), "WaitingForProject", DROP_PROBE)
-        message = says(ask(stale, by_id(*GONE), known=PROJECT_ID), "ProjectFailed")
+        expect(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0"), known=PROJECT_ID), "WaitingForProject", DROP_PROBE)
+        message = expect(ask(stale, by_id(*GONE), known=PROJECT_ID), "ProjectFailed")
         for part in ("'billing'", "gone from Keystone", PROJECT_ID, "create it again"):
             assert part in message
-        says(ask(stale, by_id(*GONE, age=timedelta(minutes=3)), known=PROJECT_ID), "ProjectFailed", DROP_PROBE)
+        expect(ask(stale, by_id(*GONE, age=timedelta(minutes=3)), known=PROJECT_ID), "ProjectFailed", DROP_PROBE)
     fetched = condition("Available", "True", "Success", since=NOW - timedelta(seconds=5))
-    says(ask(managed(fetched, id_=PROJECT_ID, name="older"), known=PROJECT_ID), "WaitingForProject", APPLY_PROBE)
+    expect(ask(managed(fetched, id_=PROJECT_ID, name="older"), known=PROJECT_ID), "WaitingForProject", APPLY_PROBE)
 
 
 def test_project_with_an_id_too_long_for_an_import_is_probed_by_name() -> None:
@@ -309,9 +309,9 @@ def test_project_with_an_id_too_long_for_an_import_is_probed_by_name() -> None:
     stale = managed(AVAILABLE, id_=long, name="older")
     (asked,) = ask(stale, known=long).writes
     assert asked.body["spec"] == manifests.probe(project_manifests(ORDER, plane()), "billing")["spec"]
-    says(ask(stale, probe(AVAILABLE, id_=long), known=long), "WaitingForProject", APPLY)
-    says(ask(stale, probe(AVAILABLE, id_="p-2"), known=long), "ProjectFailed")
-    says(ask(stale, probe(*ABSENT), known=long), "ProjectFailed")
+    expect(ask(stale, probe(AVAILABLE, id_=long), known=long), "WaitingForProject", APPLY)
+    expect(ask(stale, probe(AVAILABLE, id_="p-2"), known=long), "ProjectFailed")
+    expect(ask(stale, probe(*ABSENT), known=long), "ProjectFailed")
 
 
 def test_fields_added_by_korc_or_people_cause_no_write() -> None:
@@ -319,7 +319,7 @@ def test_fields_added_by_korc_or_people_cause_no_write() -> None:
     body["metadata"]["labels"]["team"] = "x"
     body["spec"]["managedOptions"] = {"onDelete": "delete"}
     body["spec"]["resource"]["description"] = "mine"
-    says(ask(korc(AVAILABLE, id_=PROJECT_ID, body=body)), "ProjectProvisioned", requeue_after=None)
+    expect(ask(korc(AVAILABLE, id_=PROJECT_ID, body=body)), "ProjectProvisioned", requeue_after=None)
 
 
 # -- a latched connection failure -------------------------------------------------------------------------------
@@ -333,26 +333,28 @@ def just_cleared() -> dict[str, str]:
 
 
 def test_terminal_korc_error_with_an_id_is_cleared_after_a_pause_if_the_project_still_exists() -> None:
-    says(ask(managed(*LATCHED, id_=PROJECT_ID)), "WaitingForProject", APPLY_PROBE)
-    assert REFUSED in says(
+    expect(ask(managed(*LATCHED, id_=PROJECT_ID)), "WaitingForProject", APPLY_PROBE)
+    assert REFUSED in expect(
         ask(managed(*LATCHED, id_=PROJECT_ID), by_id(AVAILABLE, id_=PROJECT_ID)), "ProjectFailed", UNLATCH
     )
-    says(ask(managed(*LATCHED, id_=PROJECT_ID), by_id(*GONE)), "ProjectFailed")
-    says(ask(managed(*LATCHED, id_=PROJECT_ID, annotations=just_cleared())), "ProjectFailed")
+    expect(ask(managed(*LATCHED, id_=PROJECT_ID), by_id(*GONE)), "ProjectFailed")
+    expect(ask(managed(*LATCHED, id_=PROJECT_ID, annotations=just_cleared())), "ProjectFailed")
 
 
 def test_terminal_korc_error_is_cleared_after_a_transport_failure_but_not_a_keystone_refusal() -> None:
     for words in ("Expected HTTP 201 but got 409", "Expected HTTP 201 but got 501"):
-        says(ask(managed(*stopped(words), id_=PROJECT_ID)), "ProjectFailed")
+        expect(ask(managed(*stopped(words), id_=PROJECT_ID)), "ProjectFailed")
     for words in (f"{REFUSED} x509", f"{REFUSED} 401", "Unable to re-authenticate: Expected HTTP 201 but got 401"):
-        says(ask(managed(*stopped(words), id_=PROJECT_ID), by_id(AVAILABLE, id_=PROJECT_ID)), "ProjectFailed", UNLATCH)
+        expect(
+            ask(managed(*stopped(words), id_=PROJECT_ID), by_id(AVAILABLE, id_=PROJECT_ID)), "ProjectFailed", UNLATCH
+        )
 
 
 def test_terminal_korc_error_on_an_external_plane_keeps_its_specific_reason() -> None:
     for note in ({}, just_cleared()):
         latched = managed(*LATCHED, id_=PROJECT_ID, annotations=note)
         assert (
-            says(
+            expect(
                 ask(latched, by_id(AVAILABLE, id_=PROJECT_ID), external=URL),
                 "EndpointUnreachable",
                 *([] if note else [UNLATCH]),
@@ -363,20 +365,20 @@ def test_terminal_korc_error_on_an_external_plane_keeps_its_specific_reason() ->
 
 def test_terminal_korc_error_without_an_id_is_cleared_only_after_a_newer_probe() -> None:
     latched = managed(*LATCHED)
-    says(ask(latched), "WaitingForProject", APPLY_PROBE)
-    says(ask(latched, probe(*WORKING)), "WaitingForProject")
-    says(ask(latched, probe(*ABSENT, deleting=True)), "WaitingForProject")
-    says(ask(latched, probe(*ABSENT, age=timedelta(minutes=4))), "WaitingForProject", DROP_PROBE)
-    says(ask(latched, probe(*ABSENT, age=timedelta(minutes=2))), "ProjectFailed", UNLATCH)
-    says(ask(latched, probe(AVAILABLE, age=timedelta(minutes=2))), "ProjectCollision")
-    says(ask(managed(*LATCHED, annotations=just_cleared())), "ProjectFailed")
+    expect(ask(latched), "WaitingForProject", APPLY_PROBE)
+    expect(ask(latched, probe(*WORKING)), "WaitingForProject")
+    expect(ask(latched, probe(*ABSENT, deleting=True)), "WaitingForProject")
+    expect(ask(latched, probe(*ABSENT, age=timedelta(minutes=4))), "WaitingForProject", DROP_PROBE)
+    expect(ask(latched, probe(*ABSENT, age=timedelta(minutes=2))), "ProjectFailed", UNLATCH)
+    expect(ask(latched, probe(AVAILABLE, age=timedelta(minutes=2))), "ProjectCollision")
+    expect(ask(managed(*LATCHED, annotations=just_cleared())), "ProjectFailed")
 
 
 def test_probe_for_another_name_does_not_clear_a_terminal_korc_error() -> None:
     """The probe has the right object name, but is left from before the order's name was edited."""
     other = probe(*ABSENT, name="older", age=timedelta(minutes=2))
-    says(ask(managed(*LATCHED), other), "WaitingForProject", DROP_PROBE)
-    says(ask(managed(*LATCHED), probe(*ABSENT, name="older", deleting=True)), "WaitingForProject")
+    expect(ask(managed(*LATCHED), other), "WaitingForProject", DROP_PROBE)
+    expect(ask(managed(*LATCHED), probe(*ABSENT, name="older", deleting=True)), "WaitingForProject")
 
 
 def test_update_of_a_project_with_a_terminal_korc_error_waits_for_a_fresh_probe() -> None:
@@ -384,20 +386,20 @@ def test_update_of_a_project_with_a_terminal_korc_error_waits_for_a_fresh_probe(
     old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
     for words in (REFUSED, "Expected HTTP 201 but got 409"):
         other = korc(*stopped(words, since=LATCHED_AT), body=old)
-        says(ask(other), "WaitingForProject", APPLY_PROBE)
-        says(ask(other, probe(*ABSENT, age=timedelta(minutes=2))), "WaitingForProject", APPLY)
-        says(ask(other, probe(AVAILABLE, age=timedelta(minutes=2))), "ProjectCollision")
+        expect(ask(other), "WaitingForProject", APPLY_PROBE)
+        expect(ask(other, probe(*ABSENT, age=timedelta(minutes=2))), "WaitingForProject", APPLY)
+        expect(ask(other, probe(AVAILABLE, age=timedelta(minutes=2))), "ProjectCollision")
 
 
 @pytest.mark.parametrize("id_", ["", PROJECT_ID])
 def test_an_earlier_orders_project_of_another_name_is_refused(id_: str) -> None:
-    assert "'older'" in says(ask(managed(*LATCHED, id_=id_, name="older")), "ProjectError")
+    assert "'older'" in expect(ask(managed(*LATCHED, id_=id_, name="older")), "ProjectError")
 
 
 def test_foreign_probe_is_neither_trusted_nor_deleted() -> None:
     for age in (2, 4):
         theirs = probe(*ABSENT, age=timedelta(minutes=age), labels={})
-        message = says(ask(managed(*LATCHED), theirs), "ProjectError")
+        message = expect(ask(managed(*LATCHED), theirs), "ProjectError")
         assert theirs.metadata.name in message
 
 

@@ -70,7 +70,7 @@ def seen(*there: Child, known: str = "") -> Seen:
     return Seen(children=found, claims=claims, uid="uid-1", ids={KORC_PROJECT: known}, now=NOW)
 
 
-def decided(*there: Child, known: str = "") -> Decision:
+def decide_on(*there: Child, known: str = "") -> Decision:
     spec = KeystoneProjectSpec(control_plane_ref={"name": "cp"}, project_name="billing")
     return decide(ORDER, spec, PLANE, seen(*there, known=known))
 
@@ -83,7 +83,7 @@ def acts(decision: Any) -> list[tuple[Act, str]]:
 
 
 def test_a_project_is_created_with_a_tag_of_its_order() -> None:
-    (create, drop) = decided(asked(*ABSENT)).writes
+    (create, drop) = decide_on(asked(*ABSENT)).writes
     assert (create.act, create.name, drop.act, drop.name) == (Act.APPLY, PROJECT, Act.DELETE, PROBE)
     assert create.body["spec"]["resource"] == {"name": "billing", "domainRef": "cp-domain-default", "tags": [TAG]}
 
@@ -91,24 +91,24 @@ def test_a_project_is_created_with_a_tag_of_its_order() -> None:
 @pytest.mark.parametrize("tag", [None, TAG, "c5c3-order-of-before-the-restore", "finance"])
 def test_existing_project_keeps_its_stored_tags(tag: str | None) -> None:
     there = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1")
-    assert decided(there, known="p-1").verdict.reason == "ProjectProvisioned"
-    assert decided(there, known="p-1").writes == ()
+    assert decide_on(there, known="p-1").verdict.reason == "ProjectProvisioned"
+    assert decide_on(there, known="p-1").writes == ()
     older = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1", name="older")
-    (probe,) = decided(older, known="p-1").writes
+    (probe,) = decide_on(older, known="p-1").writes
     found = korc(AVAILABLE, body=probe.body, id_="p-1")
     found.status.resource["tags"] = [tag] if tag else []
-    (update,) = decided(older, found, known="p-1").writes
+    (update,) = decide_on(older, found, known="p-1").writes
     assert update.body["spec"]["resource"].get("tags") == ([tag] if tag else None)
 
 
 def test_tagged_project_that_korc_recreated_is_accepted_with_its_new_id() -> None:
-    decision = decided(tagged(AVAILABLE, SUCCESS, id_="p-2"), known="p-1")
+    decision = decide_on(tagged(AVAILABLE, SUCCESS, id_="p-2"), known="p-1")
     assert (decision.verdict.reason, decision.fields["projectID"]) == ("ProjectProvisioned", "p-2")
 
 
 def test_foreign_project_that_korc_adopted_after_ours_vanished_is_left_alone() -> None:
     theirs = tagged(AVAILABLE, SUCCESS, tag=None, recorded=False, id_="p-2")
-    decision = decided(theirs, known="p-1")
+    decision = decide_on(theirs, known="p-1")
     assert decision.verdict.reason == "ProjectCollision"
     for part in ("'billing'", "(p-1) is gone", "p-2", "never taken over"):
         assert part in decision.verdict.message
@@ -116,31 +116,33 @@ def test_foreign_project_that_korc_adopted_after_ours_vanished_is_left_alone() -
     assert decision.writes[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
     body = {**project_children.project(project_manifests(ORDER, PLANE), "billing")}
     body["spec"] = {**body["spec"], "managedOptions": {"onDelete": "detach"}}
-    assert acts(decided(korc(AVAILABLE, body=body, id_="p-2", recorded=False), known="p-1")) == [(Act.DELETE, PROJECT)]
+    assert acts(decide_on(korc(AVAILABLE, body=body, id_="p-2", recorded=False), known="p-1")) == [
+        (Act.DELETE, PROJECT)
+    ]
 
 
 def test_a_name_that_keystone_refuses_is_a_collision_once_the_probe_has_found_it() -> None:
     """An order that was placed in an outage: K-ORC could not list, and the probe called the name free."""
     refused = tagged(*stopped(CONFLICT, since=NOW - timedelta(minutes=2)))
-    assert acts(decided(refused)) == [(Act.CREATE, PROBE)]
-    decision = decided(refused, asked(AVAILABLE, id_="theirs"))
+    assert acts(decide_on(refused)) == [(Act.CREATE, PROBE)]
+    decision = decide_on(refused, asked(AVAILABLE, id_="theirs"))
     assert (decision.verdict.reason, acts(decision)) == ("ProjectCollision", [(Act.DELETE, PROJECT)])
-    assert decided(asked(AVAILABLE, id_="theirs")).verdict.reason == "ProjectCollision"
-    assert acts(decided(refused, asked(*ABSENT))) == [(Act.UNLATCH, PROJECT)], "it is free again"
+    assert decide_on(asked(AVAILABLE, id_="theirs")).verdict.reason == "ProjectCollision"
+    assert acts(decide_on(refused, asked(*ABSENT))) == [(Act.UNLATCH, PROJECT)], "it is free again"
 
 
 def test_collision_message_mentions_that_the_orders_own_project_is_gone() -> None:
     found = asked(AVAILABLE, id_="theirs")
-    assert "The order's own, p-1, is gone" in decided(found, known="p-1").verdict.message
-    assert "An earlier order of this name" in decided(found).verdict.message
+    assert "The order's own, p-1, is gone" in decide_on(found, known="p-1").verdict.message
+    assert "An earlier order of this name" in decide_on(found).verdict.message
 
 
 def test_a_project_that_lost_its_id_is_found_again() -> None:
     for tag, first in ((TAG, (Act.UNLATCH, PROJECT)), (None, (Act.CREATE, PROBE))):
-        assert acts(decided(tagged(AVAILABLE, SUCCESS, tag=tag), known="p-1")) == [first]
+        assert acts(decide_on(tagged(AVAILABLE, SUCCESS, tag=tag), known="p-1")) == [first]
     plain = tagged(AVAILABLE, SUCCESS, tag=None)
-    assert acts(decided(plain, asked(AVAILABLE, id_="p-1"), known="p-1")) == [(Act.UNLATCH, PROJECT)]
-    assert decided(plain, asked(AVAILABLE, id_="theirs"), known="p-1").verdict.reason == "ProjectCollision"
+    assert acts(decide_on(plain, asked(AVAILABLE, id_="p-1"), known="p-1")) == [(Act.UNLATCH, PROJECT)]
+    assert decide_on(plain, asked(AVAILABLE, id_="theirs"), known="p-1").verdict.reason == "ProjectCollision"
 
 
 # -- its removal ------------------------------------------------------------------------------------------------

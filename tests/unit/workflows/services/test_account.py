@@ -38,7 +38,7 @@ def secret(generation: int) -> tuple[str, str]:
     return ("Secret", f"{P}password-v{generation}")
 
 
-def decided(
+def decide_on(
     live: Live,
     user: Account | None = CREATED,
     swept: Removing = NOTHING_SWEPT,
@@ -56,7 +56,7 @@ def decided(
     return decision
 
 
-def says(decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]]) -> str:
+def expect(decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]]) -> str:
     verdict = decision.verdict
     status = reason in ("AccountProvisioned", "AccountNotDeclared")
     assert (verdict.type, verdict.status, verdict.reason) == ("AccountReady", status, reason), verdict
@@ -88,7 +88,7 @@ def put_user(
     return live.put(body, *(conditions or DONE), resource=sent, **more)
 
 
-def whole(live: Live, over: Account = CREATED, **user: Any) -> None:
+def put_ready_account(live: Live, over: Account = CREATED, **user: Any) -> None:
     """A complete account, by default at the first generation."""
     imported = manifests.domain(live.reg, over)
     if imported:
@@ -155,12 +155,12 @@ OTHER = account(create=True, domainName="Other")
 @pytest.mark.row("A07")
 def test_domain_other_than_the_planes_is_imported_along_with_the_probes() -> None:
     live = Live()
-    says(
-        decided(live, OTHER),
+    expect(
+        decide_on(live, OTHER),
         "ProbingForCollision",
         (Act.APPLY, DOMAIN), (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE),
     )  # fmt: skip
-    says(decided(Live()), "ProbingForCollision", (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE))
+    expect(decide_on(Live()), "ProbingForCollision", (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE))
 
 
 def test_missing_domain_is_named_in_the_projects_wait_message() -> None:
@@ -170,15 +170,15 @@ def test_missing_domain_is_named_in_the_projects_wait_message() -> None:
     imported = manifests.domain(live.reg, OTHER)
     assert imported is not None
     live.put(imported, *ABSENT)
-    assert "Domain" not in says(decided(live, OTHER), "ProbingForCollision"), "a minute is not long"
+    assert "Domain" not in expect(decide_on(live, OTHER), "ProbingForCollision"), "a minute is not long"
     since = NOW - timedelta(minutes=3)
     pending = condition("Available", "False", "Progressing", ABSENT[1]["message"], since=since)
     live.put(imported, pending)
-    message = says(decided(live, OTHER), "ProbingForCollision")
+    message = expect(decide_on(live, OTHER), "ProbingForCollision")
     assert "'service'" in message
     assert DOMAIN[1] in message
     live.put(imported, *stopped(AMBIGUOUS))
-    assert AMBIGUOUS in says(decided(live, OTHER), "ProbingForCollision", (Act.UNLATCH, DOMAIN))
+    assert AMBIGUOUS in expect(decide_on(live, OTHER), "ProbingForCollision", (Act.UNLATCH, DOMAIN))
 
 
 @pytest.mark.row("S12")
@@ -188,9 +188,9 @@ def test_foreign_domain_object_blocks_the_account() -> None:
     assert imported is not None
     for there in (False, True):
         if there:
-            whole(live, OTHER)
+            put_ready_account(live, OTHER)
         live.put(imported, *DONE, id_="theirs", labels={})
-        assert "was not created by this order" in says(decided(live, OTHER), "ServiceAccountError")
+        assert "was not created by this order" in expect(decide_on(live, OTHER), "ServiceAccountError")
 
 
 @pytest.mark.row("A07")
@@ -203,14 +203,14 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
     """K-ORC never changes a reference: an apply of another one would be refused for ever."""
     user = account("reader", create=True, domainName=declared)
     live = Live(plane(domainName=then))
-    whole(live, user)
-    says(decided(live, user), "AccountProvisioned")
+    put_ready_account(live, user)
+    expect(decide_on(live, user), "AccountProvisioned")
     live.reg = replace(live.reg, plane=plane(domainName=now))
-    says(decided(live, user), "AccountProvisioned")
+    expect(decide_on(live, user), "AccountProvisioned")
     # A re-created user goes into the project's domain.
     live.drop(manifests.user(live.reg, user, 1, None))
-    says(decided(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
-    probe = next(write for write in decided(live, user).writes).body
+    expect(decide_on(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
+    probe = next(write for write in decide_on(live, user).writes).body
     project = live.children[Key(KORC_PROJECT, "openstack", f"{P}project")].spec["resource"]
     assert probe["spec"]["import"]["filter"]["domainRef"] == project["domainRef"]
 
@@ -220,7 +220,7 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
 
 def test_referenced_project_is_imported_without_a_probe_and_the_user_is_probed() -> None:
     live = Live()
-    says(decided(live, account()), "ProbingForCollision", (Act.APPLY, PROJECT), (Act.CREATE, USER_PROBE))
+    expect(decide_on(live, account()), "ProbingForCollision", (Act.APPLY, PROJECT), (Act.CREATE, USER_PROBE))
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
@@ -232,11 +232,11 @@ def test_existing_project_is_a_collision_that_suggests_referencing_it(
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     live.unclaimed.add(manifests.project_claim(live.reg, CREATED))
-    message = says(decided(live), "ServiceAccountCollision")
+    message = expect(decide_on(live), "ServiceAccountCollision")
     assert "project.create to false" in message
     assert "adopt" not in message
     # Consent to adopting a user does not cover a project.
-    says(decided(live, account(create=True, adopt=True)), "ServiceAccountCollision")
+    expect(decide_on(live, account(create=True, adopt=True)), "ServiceAccountCollision")
 
 
 def test_user_is_not_created_before_its_project_has_passed_the_probe_and_claim() -> None:
@@ -244,11 +244,11 @@ def test_user_is_not_created_before_its_project_has_passed_the_probe_and_claim()
     live.put(manifests.project_probe(live.reg, CREATED), WORKING)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
-    assert "project 'service'" in says(decided(live), "ProbingForCollision")
+    assert "project 'service'" in expect(decide_on(live), "ProbingForCollision")
     live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.project_claim(live.reg, CREATED)] = live.me
-    says(
-        decided(live),
+    expect(
+        decide_on(live),
         "WaitingForServiceAccounts",
         (Act.CREATE, secret(1)), (Act.APPLY, PROJECT), (Act.DELETE, PROJECT_PROBE),
     )  # fmt: skip
@@ -263,7 +263,7 @@ def test_project_and_user_claims_have_different_labels() -> None:
         ("user", manifests.user_claim(live.reg, CREATED)),
     ):
         # Claims are taken in sequence. Otherwise two competing orders could get one each.
-        (claim,) = [write for write in decided(live).writes if write.act is Act.CLAIM]
+        (claim,) = [write for write in decide_on(live).writes if write.act is Act.CLAIM]
         assert (claim.body["metadata"]["labels"]["c5c3.io/claims"], claim.name) == (kind, name)
         live.claims[name] = live.me
 
@@ -273,7 +273,7 @@ def test_order_that_lost_the_project_claim_does_not_claim_the_user() -> None:
     live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.project_claim(live.reg, CREATED)] = "KeystoneService:team-b/other"
-    says(decided(live), "ServiceAccountCollision")
+    expect(decide_on(live), "ServiceAccountCollision")
 
 
 def test_password_created_before_adopt_was_set_is_rewritten_with_the_adoption_annotation() -> None:
@@ -283,7 +283,7 @@ def test_password_created_before_adopt_was_set_is_rewritten_with_the_adoption_an
     put_secret(live, 1)
     adopting = account(create=True, adopt=True)
     live.claims[manifests.user_claim(live.reg, adopting)] = live.me
-    (write,) = decided(live, adopting).writes
+    (write,) = decide_on(live, adopting).writes
     assert (write.act, write.exact) == (Act.APPLY, True)
     assert write.body["metadata"]["annotations"] == {MAYBE_RECORDED: "true"}
 
@@ -292,12 +292,12 @@ def test_rotation_waits_while_a_role_is_missing() -> None:
     """It could not be published, and Keystone would refuse the one that the service has."""
     live = Live()
     over = account("reader", create=True)
-    whole(live, over)
+    put_ready_account(live, over)
     put_user(live, over=over, mark="")
     wrong = account("reader", "typo", create=True)
     live.put(manifests.role_import(live.reg, "typo"), *ABSENT)
-    says(decided(live, wrong), "WaitingForServiceAccounts")
-    assert (Act.CREATE, *secret(2)) in does(decided(live, over)), "it does once nothing blocks"
+    expect(decide_on(live, wrong), "WaitingForServiceAccounts")
+    assert (Act.CREATE, *secret(2)) in does(decide_on(live, over)), "it does once nothing blocks"
 
 
 # -- user and password ------------------------------------------------------------------------------------------
@@ -308,7 +308,7 @@ def test_existing_user_is_a_collision_that_suggests_adopt_or_removal() -> None:
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     live.put(manifests.user_probe(live.reg, CREATED), *DONE)
     live.unclaimed.add(manifests.user_claim(live.reg, CREATED))
-    message = says(decided(live), "ServiceAccountCollision")
+    message = expect(decide_on(live), "ServiceAccountCollision")
     assert "spec.account.adopt" in message
     assert "remove the block" in message
 
@@ -319,7 +319,7 @@ def test_collision_with_keystones_admin_does_not_suggest_adopt() -> None:
     live.put(manifests.project(live.reg, admin), *DONE, id_="project-0")
     live.put(manifests.user_probe(live.reg, admin), *DONE)
     live.unclaimed.add(manifests.user_claim(live.reg, admin))
-    assert "adopt" not in says(decided(live, admin), "ServiceAccountCollision")
+    assert "adopt" not in expect(decide_on(live, admin), "ServiceAccountCollision")
 
 
 def test_password_secret_is_created_before_the_user_that_refers_to_it() -> None:
@@ -327,14 +327,14 @@ def test_password_secret_is_created_before_the_user_that_refers_to_it() -> None:
     live.put(manifests.project(live.reg, CREATED), WORKING)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
-    first = decided(live)
-    says(first, "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
+    first = decide_on(live)
+    expect(first, "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
     assert "data" not in first.writes[0].body, "a judge sees no password"
     put_secret(live, 1)
-    assert PROJECT[1] in says(decided(live), "WaitingForServiceAccounts"), "no user waits for its project in K-ORC"
+    assert PROJECT[1] in expect(decide_on(live), "WaitingForServiceAccounts"), "no user waits for its project in K-ORC"
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
-    second = decided(live)
-    says(second, "WaitingForServiceAccounts", (Act.APPLY, USER), (Act.DELETE, USER_PROBE))
+    second = decide_on(live)
+    expect(second, "WaitingForServiceAccounts", (Act.APPLY, USER), (Act.DELETE, USER_PROBE))
     body = second.writes[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(1)[1]
     assert body["metadata"]["annotations"] == {GENERATION: "1"}
@@ -351,12 +351,12 @@ def test_project_is_created_only_once_the_accounts_domain_is_available() -> None
         live.put(probe, *ABSENT)
     for claim in (manifests.project_claim(live.reg, over), manifests.user_claim(live.reg, over)):
         live.claims[claim] = live.me
-    words = says(decided(live, over), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
+    words = expect(decide_on(live, over), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
     assert PROJECT[1] in words
     assert f"Domain openstack/{imported['metadata']['name']} is not Available yet" in words
     put_secret(live, 1)
     live.put(imported, *DONE, id_="domain-0")
-    says(decided(live, over), "WaitingForServiceAccounts", (Act.APPLY, PROJECT), (Act.DELETE, PROJECT_PROBE))
+    expect(decide_on(live, over), "WaitingForServiceAccounts", (Act.APPLY, PROJECT), (Act.DELETE, PROJECT_PROBE))
 
 
 @pytest.mark.row("S12")
@@ -366,14 +366,14 @@ def test_a_foreign_password_secret_is_refused() -> None:
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     put_secret(live, 1, labels={})
-    assert secret(1)[1] in says(decided(live), "ServiceAccountError")
+    assert secret(1)[1] in expect(decide_on(live), "ServiceAccountError")
 
 
 def test_provisioned_account_needs_no_writes() -> None:
     live, user = Live(), account("reader", "member", create=True)
-    whole(live, user)
-    decision = decided(live, user)
-    says(decision, "AccountProvisioned")
+    put_ready_account(live, user)
+    decision = decide_on(live, user)
+    expect(decision, "AccountProvisioned")
     assert decision.fields["account"] == {
         "secretName": "images-credentials",
         "userID": USER_ID,
@@ -382,26 +382,26 @@ def test_provisioned_account_needs_no_writes() -> None:
     }
     # Additions by users and other programs are not drift.
     put_user(live, over=user, annotations={"team": "x"})
-    says(decided(live, user), "AccountProvisioned")
+    expect(decide_on(live, user), "AccountProvisioned")
 
 
 def test_outdated_available_condition_is_accepted_for_the_user_but_not_for_the_project() -> None:
     live = Live()
-    whole(live)
+    put_ready_account(live)
     put_user(live, condition("Available", "True", "Success", generation=2))
-    says(decided(live), "AccountProvisioned")
+    expect(decide_on(live), "AccountProvisioned")
     live.put(manifests.project(live.reg, CREATED), condition("Available", "True", "Success", generation=2), id_="p")
-    assert PROJECT[1] in says(decided(live), "WaitingForServiceAccounts")
+    assert PROJECT[1] in expect(decide_on(live), "WaitingForServiceAccounts")
 
 
 @pytest.mark.row("A12")
 def test_emptied_generation_annotation_rotates_the_password_exactly_once() -> None:
     live = Live()
-    whole(live, mark="")
-    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    put_ready_account(live, mark="")
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
     put_secret(live, 2)
-    flip = decided(live)
-    says(flip, "WaitingForServiceAccounts", (Act.APPLY, USER))
+    flip = decide_on(live)
+    expect(flip, "WaitingForServiceAccounts", (Act.APPLY, USER))
     assert flip.writes[0].exact, "a nudge that came meanwhile must not be written over"
     body = flip.writes[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(2)[1]
@@ -410,102 +410,105 @@ def test_emptied_generation_annotation_rotates_the_password_exactly_once() -> No
     assert flip.fields["account"]["lastPasswordRotation"] == "2026-11-30T11:59:00Z", "as old as its Secret"
     # Written, and not applied yet: the old one stays.
     put_user(live, generation=2, applied=1)
-    assert secret(2)[1] in says(decided(live), "WaitingForServiceAccounts")
+    assert secret(2)[1] in expect(decide_on(live), "WaitingForServiceAccounts")
     # Applied: the old one goes.
     put_user(live, generation=2, applied=2)
     known = STATUS.model_copy(update={"password_generation": 2, "last_password_rotation": "2026-11-30T11:59:00Z"})
-    done = decided(live, status=known)
-    says(done, "AccountProvisioned", (Act.DELETE, secret(1)))
+    done = decide_on(live, status=known)
+    expect(done, "AccountProvisioned", (Act.DELETE, secret(1)))
     assert done.fields["account"]["lastPasswordRotation"] == "2026-11-30T11:59:00Z"
 
 
 def test_request_during_a_rotation_starts_the_next_generation() -> None:
     live = Live()
-    whole(live, generation=2, applied=1, mark="")
+    put_ready_account(live, generation=2, applied=1, mark="")
     put_secret(live, 1)
-    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(3)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(3)))
 
 
 @pytest.mark.row("A13")
 def test_wrong_generation_annotation_does_not_rotate_and_a_missing_one_is_written() -> None:
     live = Live()
-    whole(live, mark="7")
-    says(decided(live), "AccountProvisioned")
+    put_ready_account(live, mark="7")
+    expect(decide_on(live), "AccountProvisioned")
     put_user(live, mark=None)
-    missing = decided(live)
-    says(missing, "WaitingForServiceAccounts", (Act.APPLY, USER))
+    missing = decide_on(live)
+    expect(missing, "WaitingForServiceAccounts", (Act.APPLY, USER))
     assert missing.writes[0].body["metadata"]["annotations"] == {GENERATION: "1", "c5c3.io/keystone-id": USER_ID}
     # Other writes keep the annotation's value, unless it is empty.
     older = manifests.user(live.reg, CREATED, 1, "7")
     older["spec"]["cloudCredentialsRef"] = {"secretName": "old", "cloudName": "admin"}
     live.put(older, *DONE, id_=USER_ID, resource={"appliedPasswordRef": secret(1)[1]})
-    assert decided(live).writes[0].body["metadata"]["annotations"] == {GENERATION: "7", "c5c3.io/keystone-id": USER_ID}
+    assert decide_on(live).writes[0].body["metadata"]["annotations"] == {
+        GENERATION: "7",
+        "c5c3.io/keystone-id": USER_ID,
+    }
 
 
 def test_unparsable_password_reference_counts_as_generation_one() -> None:
     live = Live()
-    whole(live)
+    put_ready_account(live)
     body = manifests.user(live.reg, CREATED, 1, "1")
     for ref in ("my-own-secret", "", f"{P}password-v", f"{P}password-vx"):
         body["spec"]["resource"] = {**body["spec"]["resource"], "passwordRef": ref}
         user = live.put(body, *DONE, id_=USER_ID, resource={"appliedPasswordRef": ref})
         assert generation_of(user) == 1
-        says(decided(live), "WaitingForServiceAccounts", (Act.APPLY, USER))
+        expect(decide_on(live), "WaitingForServiceAccounts", (Act.APPLY, USER))
 
 
 @pytest.mark.row("A11")
 def test_lost_applied_password_triggers_the_next_generation() -> None:
     live = Live()
-    whole(live)
+    put_ready_account(live)
     live.drop(delivery.password_secret(live.reg, 1))
-    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
 @pytest.mark.row("S12", "A11")
 def test_tenants_secret_named_like_a_password_is_ignored() -> None:
     """A tenant can create a Secret with that name and both labels in the order's namespace."""
     live = Live()
-    whole(live)
+    put_ready_account(live)
     hostile = delivery.password_secret(live.reg, 1)
     hostile["metadata"] = {**hostile["metadata"], "namespace": "team-a"}
     live.put(hostile, data={"password": "theirs"})
-    says(decided(live), "AccountProvisioned")
+    expect(decide_on(live), "AccountProvisioned")
     live.drop(delivery.password_secret(live.reg, 1))
-    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
 @pytest.mark.row("A11", "A21")
 @pytest.mark.parametrize("data", [{"password": ""}, {"password": "", "else": "x"}], ids=["emptied", "with-more"])
 def test_emptied_applied_password_triggers_the_next_generation(data: dict[str, str]) -> None:
     live = Live()
-    whole(live)
+    put_ready_account(live)
     put_secret(live, 1, data=data)
-    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
     partial = put_secret(live, 1, data=data).model_copy(update={"partial": True, "data": {}})
     live.children[Key(SECRET, "openstack", secret(1)[1])] = partial
-    says(decided(live), "AccountProvisioned")
+    expect(decide_on(live), "AccountProvisioned")
 
 
 def test_password_emptied_before_it_was_applied_is_refilled() -> None:
     live = Live()
-    whole(live, applied=None)
+    put_ready_account(live, applied=None)
     put_user(live, WORKING, applied=None, id_="")
     put_secret(live, 1, data={"password": ""})
-    says(decided(live), "WaitingForServiceAccounts", (Act.APPLY, secret(1)))
-    assert decided(live).writes[0].exact, "nobody's password is written over"
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.APPLY, secret(1)))
+    assert decide_on(live).writes[0].exact, "nobody's password is written over"
 
 
 @pytest.mark.parametrize("roles", [(), ("reader", "Member")])
 def test_korc_without_role_assignments_serves_only_accounts_without_roles(roles: tuple[str, ...]) -> None:
     live, user = Live(), account(*roles, create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     for role in roles:
         live.drop(manifests.assignment(live.reg, role))
     live.unserved = frozenset({KORC_ROLE_ASSIGNMENT})
     if not roles:
-        says(decided(live, user), "AccountProvisioned")
+        expect(decide_on(live, user), "AccountProvisioned")
         return
-    message = says(decided(live, user), "ServiceAccountError")
+    message = expect(decide_on(live, user), "ServiceAccountError")
     for part in ("'reader', 'Member'", "RoleAssignment (openstack.k-orc.cloud/v1alpha1)", "Install", "no roles"):
         assert part in message
 
@@ -513,31 +516,31 @@ def test_korc_without_role_assignments_serves_only_accounts_without_roles(roles:
 def test_password_lost_before_it_was_applied_is_recreated_in_the_same_generation() -> None:
     """K-ORC waits for the referenced Secret. Its password has not been used yet."""
     live = Live()
-    whole(live, applied=None)
+    put_ready_account(live, applied=None)
     live.drop(delivery.password_secret(live.reg, 1))
     put_user(live, WORKING, applied=None, id_="")
-    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
-    whole(live, generation=2, applied=1)
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
+    put_ready_account(live, generation=2, applied=1)
     live.drop(delivery.password_secret(live.reg, 2))
-    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
 @pytest.mark.row("A11")
 def test_password_secret_recreated_for_an_existing_user_causes_another_rotation() -> None:
     """After a restore without Secrets and status, K-ORC adopts the user and Keystone keeps the old password."""
     live = Live()
-    whole(live, applied=None)
+    put_ready_account(live, applied=None)
     live.drop(delivery.password_secret(live.reg, 1))
     put_user(live, WORKING, applied=None, id_="")
-    (made,) = decided(live).writes
+    (made,) = decide_on(live).writes
     live.put(made.body, data={"password": "new"})
-    assert decided(live).writes == (), "K-ORC is to report it first"
+    assert decide_on(live).writes == (), "K-ORC is to report it first"
     put_user(live, *DONE, applied=1)
-    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
-    (made,) = decided(live).writes
+    expect(decide_on(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    (made,) = decide_on(live).writes
     live.put(made.body, data={"password": "newer"})
     put_user(live, *DONE, applied=2, generation=2)
-    says(decided(live), "AccountProvisioned", (Act.DELETE, secret(1)))
+    expect(decide_on(live), "AccountProvisioned", (Act.DELETE, secret(1)))
 
 
 def first_password(live: Live, over: Account) -> None:
@@ -545,45 +548,45 @@ def first_password(live: Live, over: Account) -> None:
     live.drop(delivery.password_secret(live.reg, 1))
     live.drop(manifests.user(live.reg, over, 1, None))
     live.claims[manifests.user_claim(live.reg, over)] = live.me
-    (made,) = (write for write in decided(live, over).writes if write.kind == SECRET)
+    (made,) = (write for write in decide_on(live, over).writes if write.kind == SECRET)
     live.put(made.body, data={"password": "the first"})
 
 
 def test_adopted_user_is_rotated_once_so_that_keystone_gets_the_password() -> None:
     """K-ORC records an adopted user's first password without sending it."""
     live, adopting = Live(), account(create=True, adopt=True)
-    whole(live, adopting, applied=None)
+    put_ready_account(live, adopting, applied=None)
     first_password(live, adopting)
     put_user(live, over=adopting, applied=None)
-    says(decided(live, adopting), "WaitingForServiceAccounts")
+    expect(decide_on(live, adopting), "WaitingForServiceAccounts")
     put_user(live, over=adopting)
     for later in (adopting, account(create=True)):  # consent may be taken out again once it was used
-        says(decided(live, later), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+        expect(decide_on(live, later), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
     put_secret(live, 2)
     put_user(live, over=adopting, generation=2, applied=2)
-    says(decided(live, adopting), "AccountProvisioned", (Act.DELETE, secret(1)))
+    expect(decide_on(live, adopting), "AccountProvisioned", (Act.DELETE, secret(1)))
 
 
 def test_adopt_does_not_rotate_an_account_that_we_did_not_take_over() -> None:
     """Covers an account from CobaltCore and one that sets `adopt` later, even while it is blocked."""
     live, adopting = Live(), account(create=True, adopt=True)
-    whole(live, adopting)
-    says(decided(live, adopting), "AccountProvisioned")
+    put_ready_account(live, adopting)
+    expect(decide_on(live, adopting), "AccountProvisioned")
 
 
 @pytest.mark.row("A19")
 def test_rotation_waits_until_korc_has_reported_the_first_password() -> None:
     """K-ORC may only record the first password, so a rotation request waits for that report."""
     live, adopting = Live(), account(create=True, adopt=True)
-    whole(live, adopting, applied=None, mark="")
-    says(decided(live, adopting), "WaitingForServiceAccounts")
+    put_ready_account(live, adopting, applied=None, mark="")
+    expect(decide_on(live, adopting), "WaitingForServiceAccounts")
     put_user(live, over=adopting, mark="")
-    says(decided(live, adopting), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    expect(decide_on(live, adopting), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
 def test_only_superseded_password_secrets_of_the_order_are_deleted() -> None:
     live = Live()
-    whole(live, generation=3, applied=3)
+    put_ready_account(live, generation=3, applied=3)
     for old in (1, 2, 12):
         put_secret(live, old)
     put_secret(live, 4, labels={})
@@ -591,13 +594,13 @@ def test_only_superseded_password_secrets_of_the_order_are_deleted() -> None:
     meta = manifests.metadata(live.reg, f"{P}password-vx", "openstack")
     live.put({"kind": SECRET, "metadata": meta})
     # Generation 12 belongs to a former user. A future rotation must not reuse its password.
-    says(
-        decided(live),
+    expect(
+        decide_on(live),
         "AccountProvisioned",
         (Act.DELETE, secret(1)), (Act.DELETE, secret(2)), (Act.DELETE, secret(12)),
     )  # fmt: skip
     put_user(live, generation=3, applied=2)
-    says(decided(live), "WaitingForServiceAccounts")
+    expect(decide_on(live), "WaitingForServiceAccounts")
 
 
 @pytest.mark.row("S12")
@@ -606,8 +609,8 @@ def test_foreign_user_object_is_refused_and_gets_no_role() -> None:
     live.put(manifests.project(live.reg, user), *DONE, id_="project-0")
     put_user(live, over=user, generation=4, applied=4, labels={})
     put_secret(live, 1)
-    decision = decided(live, user)
-    assert "was not created by this order" in says(decision, "ServiceAccountError")
+    decision = decide_on(live, user)
+    assert "was not created by this order" in expect(decision, "ServiceAccountError")
     assert decision.fields["account"] == {
         "secretName": "images-credentials",
         "userID": "",
@@ -621,7 +624,7 @@ def test_user_with_a_terminal_korc_error_collides_and_gets_no_role_if_its_probe_
     put_secret(live, 1)
     put_user(live, *stopped(REFUSED, since=NOW - timedelta(minutes=3)), over=user, applied=None, id_="")
     live.put(manifests.user_probe(live.reg, user), *DONE, age=timedelta(minutes=2))
-    says(decided(live, user), "ServiceAccountCollision")
+    expect(decide_on(live, user), "ServiceAccountCollision")
 
 
 # -- waits ------------------------------------------------------------------------------------------------------
@@ -630,98 +633,98 @@ def test_user_with_a_terminal_korc_error_collides_and_gets_no_role_if_its_probe_
 @pytest.mark.row("A16")
 def test_terminal_errors_are_reported_in_the_order_project_user_role() -> None:
     live, user = Live(), account("reader", "member", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     live.put(manifests.role_import(live.reg, "member"), *stopped(conflict("two of them")))
     live.put(manifests.assignment(live.reg, "member"), *stopped(conflict("later")))
-    message = says(decided(live, user), "ServiceAccountsFailed")
+    message = expect(decide_on(live, user), "ServiceAccountsFailed")
     assert "two of them" in message
     assert "'member'" in message
     put_user(live, *stopped(conflict("no such domain")), over=user)
-    assert "no such domain" in says(decided(live, user), "ServiceAccountsFailed")
+    assert "no such domain" in expect(decide_on(live, user), "ServiceAccountsFailed")
     live.put(manifests.project(live.reg, user), *stopped(conflict("quota")), id_="p")
-    assert "quota" in says(decided(live, user), "ServiceAccountsFailed")
+    assert "quota" in expect(decide_on(live, user), "ServiceAccountsFailed")
 
 
 def test_pending_user_probe_is_reported_before_a_project_error() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *stopped(conflict("quota")), id_="p")
     live.put(manifests.user_probe(live.reg, CREATED), WORKING)
-    assert "user 'images'" in says(decided(live), "ProbingForCollision")
+    assert "user 'images'" in expect(decide_on(live), "ProbingForCollision")
 
 
 @pytest.mark.row("A17")
 def test_wait_message_names_the_first_unready_of_project_user_password_and_roles() -> None:
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     live.put(manifests.role_import(live.reg, "reader"), WORKING)
-    message = says(decided(live, user), "WaitingForServiceAccounts")
+    message = expect(decide_on(live, user), "WaitingForServiceAccounts")
     assert "Role 'reader'" in message
     put_user(live, over=user, generation=1, applied=None)
-    assert "not applied" in says(decided(live, user), "WaitingForServiceAccounts")
+    assert "not applied" in expect(decide_on(live, user), "WaitingForServiceAccounts")
     put_user(live, WORKING, over=user, applied=None, id_="")
-    assert USER[1] in says(decided(live, user), "WaitingForServiceAccounts")
+    assert USER[1] in expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.put(manifests.project(live.reg, user), WORKING)
-    assert PROJECT[1] in says(decided(live, user), "WaitingForServiceAccounts")
+    assert PROJECT[1] in expect(decide_on(live, user), "WaitingForServiceAccounts")
 
 
 def test_on_an_external_plane_the_projects_error_is_classified_before_the_users() -> None:
     live, user = Live(plane(external=URL)), account("reader", "member", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     x509 = condition("Progressing", "True", "TransientError", "x509: unknown authority")
     put_user(live, x509, over=user, applied=None, id_="")
-    assert says(decided(live, user), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
+    assert expect(decide_on(live, user), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
     live.put(manifests.project(live.reg, user), DENIED, id_="")
-    assert says(decided(live, user), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
+    assert expect(decide_on(live, user), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
     # Every blocked role is considered, not only the first.
     live, user = Live(plane(external=URL)), account("reader", "member", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     live.put(manifests.role_import(live.reg, "reader"), *ABSENT)
     live.put(manifests.role_import(live.reg, "member"), DENIED)
-    says(decided(live, user), "AuthenticationFailed")
+    expect(decide_on(live, user), "AuthenticationFailed")
 
 
 @pytest.mark.row("A15", "S26")
 def test_roles_are_imported_and_assigned_and_a_long_missing_role_is_reported() -> None:
     live, user = Live(), account("reader", create=True)
-    whole(live, account(create=True))
+    put_ready_account(live, account(create=True))
     slug = f"reader-{eight_hex('reader')}"
     role, assign = ("Role", f"{P}role-{slug}"), ("RoleAssignment", f"{P}assign-{slug}")
-    says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
+    expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
     live.put(manifests.role_import(live.reg, "reader"), *ABSENT)
-    assert "may not exist" not in says(decided(live, user), "WaitingForServiceAccounts")
+    assert "may not exist" not in expect(decide_on(live, user), "WaitingForServiceAccounts")
     since = NOW - timedelta(minutes=3)
     live.put(manifests.role_import(live.reg, "reader"), condition("Available", "False", "Progressing", ABSENT[1]["message"], since=since))  # fmt: skip  # noqa: E501
-    message = says(decided(live, user), "WaitingForServiceAccounts")
+    message = expect(decide_on(live, user), "WaitingForServiceAccounts")
     assert message.endswith(
         f"{ABSENT[1]['message']} (K-ORC has not found it for minutes, so it may not exist in Keystone)"
     )
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="r")
-    says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, assign))
+    expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, assign))
     live.put(manifests.assignment(live.reg, "reader"), WORKING)
-    assert assign[1] in says(decided(live, user), "WaitingForServiceAccounts")
+    assert assign[1] in expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.put(manifests.assignment(live.reg, "reader"), AVAILABLE)
-    says(decided(live, user), "AccountProvisioned")
+    expect(decide_on(live, user), "AccountProvisioned")
 
 
 @pytest.mark.row("S12")
 def test_a_foreign_assignment_is_refused() -> None:
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     live.put(manifests.assignment(live.reg, "reader"), *DONE, labels={})
-    assert "was not created by this order" in says(decided(live, user), "ServiceAccountError")
+    assert "was not created by this order" in expect(decide_on(live, user), "ServiceAccountError")
 
 
 def test_terminal_error_is_cleared_if_korc_created_an_assignment_but_could_not_find_it() -> None:
     """K-ORC's list after the PUT failed. No probe is needed, because the assignment can only be ours."""
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     words = "role assignment succeeded but could not be found in OpenStack"
     live.put(body, *stopped(words, "UnrecoverableError"))
-    message = says(decided(live, user), "ServiceAccountsFailed", (Act.UNLATCH, ("RoleAssignment", assign)))
+    message = expect(decide_on(live, user), "ServiceAccountsFailed", (Act.UNLATCH, ("RoleAssignment", assign)))
     assert words in message
     live.put(body, *stopped(words, "UnrecoverableError"), annotations={UNLATCHED_AT: NOW.isoformat()})
-    assert "after a pause" in says(decided(live, user), "ServiceAccountsFailed")
+    assert "after a pause" in expect(decide_on(live, user), "ServiceAccountsFailed")
 
 
 # -- resources re-created in Keystone -----------------------------------------------------------------------------
@@ -737,16 +740,16 @@ def test_assignment_with_a_stale_id_is_deleted_and_recreated(
 ) -> None:
     """A newer K-ORC re-creates a vanished User with a new id, and leaves its stale assignments Available."""
     live, user = Live(), account("reader", create=create)
-    whole(live, user)
+    put_ready_account(live, user)
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     ids = {"userID": USER_ID, "projectID": "project-0", "roleID": "role-0"}
     live.put(body, *DONE, resource=ids)
-    says(decided(live, user), "AccountProvisioned", (Act.PATCH, ("RoleAssignment", assign)))
+    expect(decide_on(live, user), "AccountProvisioned", (Act.PATCH, ("RoleAssignment", assign)))
     live.put(body, *DONE, resource=ids, annotations={"c5c3.io/grant": f"role role-0 of {USER_ID} on project project-0"})
-    says(decided(live, user), "AccountProvisioned")
+    expect(decide_on(live, user), "AccountProvisioned")
     live.put(body, *DONE, resource={**ids, field: "before"})
-    decision = decided(live, user)
-    message = says(decision, "WaitingForServiceAccounts", (Act.DELETE, ("RoleAssignment", assign)))
+    decision = decide_on(live, user)
+    message = expect(decision, "WaitingForServiceAccounts", (Act.DELETE, ("RoleAssignment", assign)))
     for part in (
         "Role 'reader'",
         f"{field} before",
@@ -757,31 +760,31 @@ def test_assignment_with_a_stale_id_is_deleted_and_recreated(
     assert decision.linger
     for told in ({k: v for k, v in ids.items() if k != field}, {**ids, field: ""}, {}):
         live.put(body, *DONE, resource=told)
-        says(decided(live, user), "AccountProvisioned")
+        expect(decide_on(live, user), "AccountProvisioned")
     live.put(body, *DONE, resource={**ids, field: "before"}, deleting=True)
-    says(decided(live, user), "WaitingForServiceAccounts")
+    expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.drop(body)
-    says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, ("RoleAssignment", assign)))
+    expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, ("RoleAssignment", assign)))
 
 
 def test_role_deleted_in_keystone_is_reimported_after_its_assignment_is_deleted() -> None:
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     imported, assigned = manifests.role_import(live.reg, "reader"), manifests.assignment(live.reg, "reader")
     role, assign = ("Role", imported["metadata"]["name"]), ("RoleAssignment", assigned["metadata"]["name"])
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
     live.put(imported, *gone, id_="role-0")
-    message = says(decided(live, user), "ServiceAccountsFailed", (Act.DELETE, assign))
+    message = expect(decide_on(live, user), "ServiceAccountsFailed", (Act.DELETE, assign))
     for part in ("Role 'reader'", "resource has been deleted from OpenStack", "about to be repeated"):
         assert part in message
     live.put(assigned, *DONE, deleting=True)
-    says(decided(live, user), "ServiceAccountsFailed")
+    expect(decide_on(live, user), "ServiceAccountsFailed")
     live.drop(assigned)
-    says(decided(live, user), "ServiceAccountsFailed", (Act.DELETE, role))
+    expect(decide_on(live, user), "ServiceAccountsFailed", (Act.DELETE, role))
     live.put(imported, *gone, id_="role-0", deleting=True)
-    says(decided(live, user), "WaitingForServiceAccounts")
+    expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.drop(imported)
-    says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
+    expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
 
 
 @pytest.mark.parametrize(
@@ -794,26 +797,26 @@ def test_role_deleted_in_keystone_is_reimported_after_its_assignment_is_deleted(
 )
 def test_role_import_that_failed_for_another_reason_is_kept(words: str, reason: str, id_: str) -> None:
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     live.put(manifests.role_import(live.reg, "reader"), *stopped(words, reason), id_=id_)
-    says(decided(live, user), "ServiceAccountsFailed")
+    expect(decide_on(live, user), "ServiceAccountsFailed")
 
 
 def test_deleted_role_is_not_reimported_while_its_assignment_is_foreign() -> None:
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
     live.put(manifests.role_import(live.reg, "reader"), *gone, id_="role-0")
     live.put(manifests.assignment(live.reg, "reader"), *DONE, labels={})
-    says(decided(live, user), "ServiceAccountError")
+    expect(decide_on(live, user), "ServiceAccountError")
 
 
 def test_assignment_is_not_compared_with_a_foreign_role_import() -> None:
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     live.put(manifests.assignment(live.reg, "reader"), *DONE, resource={"roleID": "role-0"})
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="theirs", labels={})
-    says(decided(live, user), "ServiceAccountError")
+    expect(decide_on(live, user), "ServiceAccountError")
 
 
 # -- rivals -----------------------------------------------------------------------------------------------------
@@ -834,11 +837,11 @@ def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: s
     live.put(theirs, *DONE, id_="u", labels={})
     whole_but_user = manifests.project(live.reg, user)
     live.put(whole_but_user, *DONE, id_="project-0")
-    assert "User openstack/theirs" in decided(live, user).verdict.message
-    assert decided(live, user).verdict.reason == "ServiceAccountCollision"
+    assert "User openstack/theirs" in decide_on(live, user).verdict.message
+    assert decide_on(live, user).verdict.reason == "ServiceAccountCollision"
     elsewhere = {**spec, "resource": {"name": "reports", "domainRef": "unknown"}}
     live.put({**theirs, "spec": elsewhere}, *DONE, id_="u", labels={})
-    assert decided(live, user).verdict.reason == "WaitingForServiceAccounts"
+    assert decide_on(live, user).verdict.reason == "WaitingForServiceAccounts"
 
 
 # -- manual deletions and changed spellings -----------------------------------------------------------------------
@@ -847,60 +850,60 @@ def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: s
 def test_user_deleted_by_hand_has_its_assignments_deleted_first() -> None:
     """K-ORC blocks the deletion until all referring objects are removed."""
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     assigned = manifests.assignment(live.reg, "reader")
     assign = ("RoleAssignment", assigned["metadata"]["name"])
     put_user(live, over=user, deleting=True)
-    message = says(decided(live, user), "WaitingForServiceAccounts", (Act.DELETE, assign))
+    message = expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.DELETE, assign))
     assert "is being deleted (held by openstack.k-orc.cloud/" in message
     live.put(assigned, *DONE, deleting=True)
-    says(decided(live, user), "WaitingForServiceAccounts")
+    expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.drop(assigned)
-    says(decided(live, user), "WaitingForServiceAccounts")  # a new reference would block it again
+    expect(decide_on(live, user), "WaitingForServiceAccounts")  # a new reference would block it again
 
 
 def test_deleting_a_managed_project_deletes_the_user_but_deleting_an_import_does_not() -> None:
     for create in (True, False):
         live, user = Live(), account(create=create)
-        whole(live, user)
+        put_ready_account(live, user)
         live.put(manifests.project(live.reg, user), *DONE, id_="project-0", deleting=True)
-        says(decided(live, user), "WaitingForServiceAccounts", *([(Act.DELETE, USER)] if create else []))
+        expect(decide_on(live, user), "WaitingForServiceAccounts", *([(Act.DELETE, USER)] if create else []))
 
 
 def test_user_without_an_id_is_not_deleted_with_its_project() -> None:
     """K-ORC would delete any user with that name."""
     live, user = Live(), account(create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     put_user(live, *stopped(REFUSED), over=user, applied=None, id_="")
     live.put(manifests.project(live.reg, user), *DONE, id_="project-0", deleting=True)
-    assert (Act.DELETE, *USER) not in does(decided(live, user))
+    assert (Act.DELETE, *USER) not in does(decide_on(live, user))
 
 
 @pytest.mark.row("S26", "A15")
 def test_respelled_role_is_assigned_only_after_the_old_assignment_is_gone() -> None:
     """Both are one assignment in Keystone. Deleting the old object would remove it even if the new one is Available."""
     live, user = Live(), account("Member", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     now = account("member", create=True)
     role, assign = (("Role", f"{P}role-member-{eight_hex('member')}"),
                     ("RoleAssignment", f"{P}assign-member-{eight_hex('member')}"))  # fmt: skip
-    message = says(decided(live, now), "WaitingForServiceAccounts", (Act.APPLY, role))
+    message = expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.APPLY, role))
     assert "Role 'member'" in message
     live.put(manifests.role_import(live.reg, "member"), *DONE, id_="role-0")
-    assert "binds it as 'Member'" in says(decided(live, now), "WaitingForServiceAccounts")
+    assert "binds it as 'Member'" in expect(decide_on(live, now), "WaitingForServiceAccounts")
     live.put(manifests.assignment(live.reg, "member"), *DONE)
-    says(decided(live, now), "WaitingForServiceAccounts", (Act.DELETE, assign))
+    expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.DELETE, assign))
     for former in (manifests.assignment(live.reg, "Member"), manifests.assignment(live.reg, "member")):
         live.drop(former)
-    says(decided(live, now), "WaitingForServiceAccounts", (Act.APPLY, assign))
+    expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.APPLY, assign))
 
 
 def test_foreign_role_import_gets_no_assignment() -> None:
     live, user = Live(), account("reader", create=True)
-    whole(live, user)
+    put_ready_account(live, user)
     live.drop(manifests.assignment(live.reg, "reader"))
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="admin", labels={})
-    says(decided(live, user), "ServiceAccountError")
+    expect(decide_on(live, user), "ServiceAccountError")
 
 
 # -- removed blocks ---------------------------------------------------------------------------------------------
@@ -909,20 +912,20 @@ def test_foreign_role_import_gets_no_assignment() -> None:
 @pytest.mark.row("S03", "S27")
 def test_account_omitted_from_the_spec_has_no_status_and_waits_until_its_children_are_gone() -> None:
     live = Live()
-    decision = decided(live, None)
-    says(decision, "AccountNotDeclared")
+    decision = decide_on(live, None)
+    expect(decision, "AccountNotDeclared")
     assert decision.fields == {"account": None}
-    going = decided(live, None, SWEEPING)
-    says(going, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
+    going = decide_on(live, None, SWEEPING)
+    expect(going, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
     assert going.fields == {"account": None}
 
 
 @pytest.mark.row("S13")
 def test_account_is_not_ready_until_a_removed_role_is_gone() -> None:
     live = Live()
-    whole(live)
-    held = decided(live, CREATED, SWEEPING)
-    assert "Role openstack/old to be gone" in says(held, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
+    put_ready_account(live)
+    held = decide_on(live, CREATED, SWEEPING)
+    assert "Role openstack/old to be gone" in expect(held, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
     assert held.fields["account"]["userID"] == USER_ID
 
 
@@ -934,8 +937,8 @@ def test_recreated_user_starts_at_generation_one() -> None:
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     known = STATUS.model_copy(update={"password_generation": 3, "last_password_rotation": "2026-11-30T11:59:00Z"})
-    decision = decided(live, status=known)
-    says(decision, "WaitingForServiceAccounts", (Act.CREATE, secret(1)), (Act.DELETE, secret(3)))
+    decision = decide_on(live, status=known)
+    expect(decision, "WaitingForServiceAccounts", (Act.CREATE, secret(1)), (Act.DELETE, secret(3)))
     assert decision.fields["account"] == {
         "secretName": "images-credentials", "userID": "", "projectID": "project-0",
         "lastPasswordRotation": "2026-11-30T11:59:00Z",
@@ -947,16 +950,16 @@ def test_recreated_user_starts_at_generation_one() -> None:
 
 def test_rotation_that_waits_for_a_role_is_mentioned_in_the_message() -> None:
     live, user = Live(), account("raeder", create=True)
-    whole(live, user, mark="")
+    put_ready_account(live, user, mark="")
     live.put(manifests.role_import(live.reg, "raeder"), *ABSENT)
-    message = says(decided(live, user), "WaitingForServiceAccounts")
+    message = expect(decide_on(live, user), "WaitingForServiceAccounts")
     assert "'raeder'" in message
     assert "A new password is due" in message
 
 
 def test_expired_password_fails_the_account_with_a_remedy() -> None:
     live = Live()
-    whole(live)
+    put_ready_account(live)
     for expiry, reason in (
         ("2026-11-30T11:59:59Z", "ServiceAccountsFailed"),
         ("2026-11-30T12:00:01Z", "AccountProvisioned"),
@@ -964,6 +967,6 @@ def test_expired_password_fails_the_account_with_a_remedy() -> None:
     ):
         sent = {"appliedPasswordRef": delivery.password_name(live.reg.ref, 1), "passwordExpiresAt": expiry}
         live.put(manifests.user(live.reg, CREATED, 1, "1"), *DONE, resource=sent, id_=USER_ID)
-        message = says(decided(live), reason)
-        assert decided(live).fields["account"].get("passwordExpiresAt", "") == expiry
+        message = expect(decide_on(live), reason)
+        assert decide_on(live).fields["account"].get("passwordExpiresAt", "") == expiry
         assert ("--ignore-password-expiry" in message) is (reason == "ServiceAccountsFailed")

@@ -25,11 +25,11 @@ WORKING = condition("Progressing", "True", "Progressing", "Waiting for Secret/x 
 DENIED = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 401")
 
 
-def decided(live: Live, entry: Catalog | None = TWO, swept: Removing = NOTHING_SWEPT) -> Decision:
+def decide_on(live: Live, entry: Catalog | None = TWO, swept: Removing = NOTHING_SWEPT) -> Decision:
     return decide_catalog(live.reg, entry, live.seen, swept)
 
 
-def says(
+def expect(
     decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]], requeue_after: float | None = 10
 ) -> str:
     verdict = decision.verdict
@@ -40,7 +40,7 @@ def says(
     return verdict.message
 
 
-def whole(live: Live, entry: Catalog = TWO) -> None:
+def put_ready_catalog(live: Live, entry: Catalog = TWO) -> None:
     live.done(
         manifests.entry(live.reg, entry).service,
         *(manifests.entry(live.reg, entry).endpoint(each) for each in entry.endpoints),
@@ -53,16 +53,16 @@ def whole(live: Live, entry: Catalog = TWO) -> None:
 @pytest.mark.row("C02")
 def test_only_the_probe_is_created_until_it_has_an_answer() -> None:
     live = Live()
-    assert "'images'" in says(decided(live), "ProbingForCollision", (Act.CREATE, PROBE))
+    assert "'images'" in expect(decide_on(live), "ProbingForCollision", (Act.CREATE, PROBE))
     for conditions in ((), (WORKING,), (DENIED,)):
         live.put(manifests.entry(live.reg, TWO).probe, *conditions)
-        says(decided(live), "ProbingForCollision")
+        expect(decide_on(live), "ProbingForCollision")
 
 
 def test_probe_failure_on_an_external_plane_gets_a_specific_reason() -> None:
     live = Live(plane(external=URL))
     live.put(manifests.entry(live.reg, TWO).probe, DENIED)
-    assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
+    assert expect(decide_on(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
@@ -70,47 +70,47 @@ def test_existing_service_is_a_collision_that_names_both_remedies(conditions: tu
     live = Live()
     live.put(manifests.entry(live.reg, TWO).probe, *conditions)
     live.unclaimed.add(manifests.entry(live.reg, TWO).claim)
-    message = says(decided(live), "ServiceCollision")
+    message = expect(decide_on(live), "ServiceCollision")
     for part in ("'images'", "'image'", "spec.catalog.adopt", "serviceName"):
         assert part in message
     live.put(manifests.entry(live.reg, TWO).probe, *conditions, age=timedelta(minutes=3))
-    says(decided(live), "ServiceCollision", (Act.DELETE, PROBE))
+    expect(decide_on(live), "ServiceCollision", (Act.DELETE, PROBE))
 
 
 def test_absent_service_is_claimed_then_created_and_its_probe_deleted() -> None:
     live = Live()
     live.put(manifests.entry(live.reg, TWO).probe, *ABSENT)
     claim = manifests.entry(live.reg, TWO).claim
-    decision = decided(live)
-    says(decision, "WaitingForCatalog", (Act.CLAIM, ("Lease", claim)))
+    decision = decide_on(live)
+    expect(decision, "WaitingForCatalog", (Act.CLAIM, ("Lease", claim)))
     labels = {"c5c3.io/claims": "service", "c5c3.io/claims-exactly": "true"}
     assert decision.writes[0].body["metadata"] == {"labels": labels}
     assert decision.writes[0].namespace == "openstack"
     live.claims[claim] = live.me
-    says(decided(live), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
+    expect(decide_on(live), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
     for holder in ("KeystoneService:team-b/images", ""):
         live.claims[claim] = holder
-        assert claim in says(decided(live), "ServiceCollision")
+        assert claim in expect(decide_on(live), "ServiceCollision")
 
 
 def test_adopt_skips_the_probe_and_deletes_an_existing_probe() -> None:
     entry = TWO.model_copy(update={"adopt": True})
     live = Live()
     live.claims[manifests.entry(live.reg, entry).claim] = live.me
-    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
+    expect(decide_on(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
     live.put(manifests.entry(live.reg, entry).probe, *DONE)
-    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
+    expect(decide_on(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
     live.put(manifests.entry(live.reg, entry).probe, *DONE, deleting=True)
-    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
+    expect(decide_on(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
 
 
 @pytest.mark.row("C05")
 def test_own_service_makes_the_catalog_ready_and_a_leftover_probe_is_deleted() -> None:
     live = Live()
-    whole(live)
-    says(decided(live), "CatalogRegistered")
+    put_ready_catalog(live)
+    expect(decide_on(live), "CatalogRegistered")
     live.put(manifests.entry(live.reg, TWO).probe, *DONE)
-    says(decided(live), "CatalogRegistered", (Act.DELETE, PROBE))
+    expect(decide_on(live), "CatalogRegistered", (Act.DELETE, PROBE))
 
 
 @pytest.mark.row("S12")
@@ -120,15 +120,15 @@ def test_foreign_object_with_a_catalog_childs_name_is_reported_and_never_written
     if what == "probe":
         live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, labels={})
     else:
-        whole(live)
+        put_ready_catalog(live)
         body = (
             manifests.entry(live.reg, TWO).service
             if what == "service"
             else manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[1])
         )
         live.put(body, *DONE, id_="theirs", labels={"c5c3.io/keystoneservice-name": "images"})
-    decision = decided(live)
-    assert "was not created by this order" in says(decision, "CatalogError")
+    decision = decide_on(live)
+    assert "was not created by this order" in expect(decision, "CatalogError")
     if what == "service":
         assert decision.fields["catalog"]["serviceID"] == "", "a stranger's id is none of ours"
 
@@ -139,31 +139,31 @@ def test_foreign_object_with_a_catalog_childs_name_is_reported_and_never_written
 def test_endpoints_follow_the_service_once_it_is_available() -> None:
     live = Live()
     live.put(manifests.entry(live.reg, TWO).service, WORKING)
-    assert SERVICE[1] in says(decided(live), "WaitingForCatalog")
+    assert SERVICE[1] in expect(decide_on(live), "WaitingForCatalog")
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-0")
-    assert PUBLIC[1] in says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC), (Act.APPLY, INTERNAL))
+    assert PUBLIC[1] in expect(decide_on(live), "WaitingForCatalog", (Act.APPLY, PUBLIC), (Act.APPLY, INTERNAL))
 
 
 @pytest.mark.row("C06")
 def test_service_without_endpoints_is_ready() -> None:
     live, alone = Live(), catalog()
-    whole(live, alone)
-    decision = decided(live, alone)
-    assert "0 endpoints" in says(decision, "CatalogRegistered")
+    put_ready_catalog(live, alone)
+    decision = decide_on(live, alone)
+    assert "0 endpoints" in expect(decision, "CatalogRegistered")
     assert decision.fields == {"catalog": {"serviceID": "service-0", "endpoints": []}}
 
 
 @pytest.mark.row("S27")
 def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
     live = Live()
-    assert decided(live).fields["catalog"] == {
+    assert decide_on(live).fields["catalog"] == {
         "serviceID": "",
         "endpoints": [{"interface": "public", "id": ""}, {"interface": "internal", "id": ""}],
     }
-    whole(live)
+    put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[1]), WORKING)
-    decision = decided(live)
-    assert INTERNAL[1] in says(decision, "WaitingForCatalog")
+    decision = decide_on(live)
+    assert INTERNAL[1] in expect(decision, "WaitingForCatalog")
     assert decision.fields["catalog"] == {
         "serviceID": "service-0",
         "endpoints": [{"interface": "public", "id": "endpoint-1"}, {"interface": "internal", "id": ""}],
@@ -173,37 +173,37 @@ def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
 @pytest.mark.row("C08")
 def test_terminal_error_of_the_service_is_reported_before_those_of_endpoints() -> None:
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *stopped(conflict("bad url")), id_=ENDPOINT_ID)
-    assert "bad url" in says(decided(live), "CatalogFailed")
+    assert "bad url" in expect(decide_on(live), "CatalogFailed")
     live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
-    assert "no right" in says(decided(live), "CatalogFailed")
+    assert "no right" in expect(decide_on(live), "CatalogFailed")
     # A failed Endpoint takes precedence over a pending Service.
     live.put(manifests.entry(live.reg, TWO).service, WORKING, id_="s")
-    assert "bad url" in says(decided(live), "CatalogFailed")
+    assert "bad url" in expect(decide_on(live), "CatalogFailed")
 
 
 def test_endpoint_change_that_keystone_refuses_is_not_ready() -> None:
     """K-ORC keeps the Endpoint Available, for the new generation too: its old URL is there."""
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     refused = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 400")
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), AVAILABLE, refused, id_=ENDPOINT_ID)
-    assert "but got 400" in says(decided(live), "WaitingForCatalog")
+    assert "but got 400" in expect(decide_on(live), "WaitingForCatalog")
 
 
 def test_terminal_errors_get_no_specific_reason_on_an_external_plane() -> None:
     live = Live(plane(external=URL))
-    whole(live)
+    put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("x509")), id_="s")
-    assert "K-ORC has given up" in says(decided(live), "CatalogFailed")
+    assert "K-ORC has given up" in expect(decide_on(live), "CatalogFailed")
 
 
 @pytest.mark.row("C09")
 @pytest.mark.parametrize("which", ["service", "endpoint"])
 def test_child_available_only_for_an_older_generation_is_not_ready(which: str) -> None:
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     body = (
         manifests.entry(live.reg, TWO).service
         if which == "service"
@@ -211,46 +211,46 @@ def test_child_available_only_for_an_older_generation_is_not_ready(which: str) -
     )
     available = condition("Available", "True", "Success", generation=2)
     live.put(body, available, id_="x")
-    assert body["metadata"]["name"] in says(decided(live), "WaitingForCatalog")
+    assert body["metadata"]["name"] in expect(decide_on(live), "WaitingForCatalog")
     live.put(body, available, condition("Progressing", "False", "Success", "is up to date", generation=2), id_="x")
-    assert says(decided(live), "WaitingForCatalog").endswith("K-ORC has not reported on its latest change yet")
+    assert expect(decide_on(live), "WaitingForCatalog").endswith("K-ORC has not reported on its latest change yet")
 
 
 def test_wait_on_an_external_plane_takes_its_reason_only_from_the_child_being_waited_for() -> None:
     live = Live(plane(external=URL))
-    whole(live)
+    put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), DENIED, id_=ENDPOINT_ID)
-    assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
+    assert expect(decide_on(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
     live.put(manifests.entry(live.reg, TWO).service, WORKING, id_="s")
-    says(decided(live), "WaitingForCatalog")
+    expect(decide_on(live), "WaitingForCatalog")
 
 
 def test_changed_url_is_applied_after_the_endpoint_was_checked_by_id() -> None:
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     body = manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0].model_copy(update={"url": "https://old"}))
     live.put(body, AVAILABLE, id_=ENDPOINT_ID)
-    first = decided(live)
-    says(first, "WaitingForCatalog", (Act.CREATE, ("Endpoint", f"{PUBLIC[1]}-probe")))
+    first = decide_on(live)
+    expect(first, "WaitingForCatalog", (Act.CREATE, ("Endpoint", f"{PUBLIC[1]}-probe")))
     assert first.writes[0].body["spec"]["import"] == {"id": ENDPOINT_ID}
     fetched = condition("Available", "True", "Success", since=NOW)
     live.put(first.writes[0].body, fetched, id_=ENDPOINT_ID, resource={"enabled": True, "url": "https://old"})
-    says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
+    expect(decide_on(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
 
 
 def test_service_deleted_by_hand_has_its_endpoints_deleted_first() -> None:
     """K-ORC blocks the deletion until all referring objects are removed."""
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="s", deleting=True)
-    said = says(decided(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
+    said = expect(decide_on(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
     assert "created again once it is gone" in said
     for each in TWO.endpoints:
         live.put(manifests.entry(live.reg, TWO).endpoint(each), *DONE, id_=ENDPOINT_ID, deleting=True)
-    says(decided(live), "WaitingForCatalog")
+    expect(decide_on(live), "WaitingForCatalog")
     for each in TWO.endpoints:
         live.drop(manifests.entry(live.reg, TWO).endpoint(each))
-    says(decided(live), "WaitingForCatalog")  # a new reference would block it again
+    expect(decide_on(live), "WaitingForCatalog")  # a new reference would block it again
 
 
 # -- rivals -----------------------------------------------------------------------------------------------------
@@ -262,7 +262,7 @@ def test_services_that_differ_in_case_do_not_collide() -> None:
     assert manifests.entry(live.reg, upper).claim != manifests.entry(live.reg, lower).claim
     theirs = manifests.entry(live.reg, lower).service
     live.put({**theirs, "metadata": {**theirs["metadata"], "name": "theirs"}}, *DONE, id_="s", labels={})
-    assert decided(live, upper).verdict.reason == "WaitingForCatalog"
+    assert decide_on(live, upper).verdict.reason == "WaitingForCatalog"
 
 
 def test_adopt_does_not_take_a_service_that_another_managed_child_owns() -> None:
@@ -271,13 +271,13 @@ def test_adopt_does_not_take_a_service_that_another_managed_child_owns() -> None
     theirs = manifests.entry(live.reg, TWO).service
     theirs = {**theirs, "metadata": {**theirs["metadata"], "name": "theirs", "labels": {}}}
     live.put(theirs, *DONE, id_="s", labels={})
-    assert "Service openstack/theirs" in says(decided(live, entry), "ServiceCollision")
+    assert "Service openstack/theirs" in expect(decide_on(live, entry), "ServiceCollision")
     for other in ({"type": "other"}, {"name": "other"}):
         resource = {**theirs["spec"]["resource"], **other}
         live.put({**theirs, "spec": {**theirs["spec"], "resource": resource}}, *DONE, id_="s", labels={})
-        assert decided(live, entry).verdict.reason == "WaitingForCatalog"
+        assert decide_on(live, entry).verdict.reason == "WaitingForCatalog"
     live.put({**theirs, "spec": {**theirs["spec"], "managementPolicy": "unmanaged"}}, *DONE, id_="s", labels={})
-    assert decided(live, entry).verdict.reason == "WaitingForCatalog"
+    assert decide_on(live, entry).verdict.reason == "WaitingForCatalog"
 
 
 # -- latches ----------------------------------------------------------------------------------------------------
@@ -287,26 +287,26 @@ LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 
 def test_terminal_korc_error_of_a_service_without_an_id_is_cleared_only_after_a_fresh_probe() -> None:
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).service, *LATCHED)
-    says(decided(live), "WaitingForCatalog", (Act.CREATE, PROBE))
+    expect(decide_on(live), "WaitingForCatalog", (Act.CREATE, PROBE))
     live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=4))
-    says(decided(live), "WaitingForCatalog", (Act.DELETE, PROBE))
+    expect(decide_on(live), "WaitingForCatalog", (Act.DELETE, PROBE))
     live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=2))
-    says(decided(live), "CatalogFailed", (Act.UNLATCH, SERVICE))
+    expect(decide_on(live), "CatalogFailed", (Act.UNLATCH, SERVICE))
     live.put(manifests.entry(live.reg, TWO).probe, *DONE, age=timedelta(minutes=2))
-    says(decided(live), "ServiceCollision")
+    expect(decide_on(live), "ServiceCollision")
     # An adopting order needs no probe.
     body = manifests.entry(live.reg, TWO).service
     live.put({**body, "metadata": {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}}, *LATCHED)
-    says(decided(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
+    expect(decide_on(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
 
 
 def test_terminal_korc_error_of_an_endpoint_is_cleared() -> None:
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *LATCHED)
-    assert REFUSED in says(decided(live), "CatalogFailed", (Act.UNLATCH, PUBLIC))
+    assert REFUSED in expect(decide_on(live), "CatalogFailed", (Act.UNLATCH, PUBLIC))
 
 
 # -- removed blocks ---------------------------------------------------------------------------------------------
@@ -315,11 +315,11 @@ def test_terminal_korc_error_of_an_endpoint_is_cleared() -> None:
 @pytest.mark.row("S03", "S13")
 def test_catalog_omitted_from_the_spec_has_a_true_condition_once_its_children_are_gone() -> None:
     live = Live()
-    decision = decided(live, None)
-    says(decision, "CatalogNotDeclared")
+    decision = decide_on(live, None)
+    expect(decision, "CatalogNotDeclared")
     assert decision.fields == {"catalog": None}
-    going = decided(live, None, SWEEPING)
-    message = says(going, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
+    going = decide_on(live, None, SWEEPING)
+    message = expect(going, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
     assert "Role openstack/old to be gone" in message
     assert going.fields == {"catalog": None}
     assert going.linger
@@ -328,12 +328,12 @@ def test_catalog_omitted_from_the_spec_has_a_true_condition_once_its_children_ar
 @pytest.mark.row("S13")
 def test_pending_removal_keeps_the_condition_false_but_does_not_hide_errors() -> None:
     live = Live()
-    whole(live)
-    held = decided(live, TWO, SWEEPING)
-    says(held, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
+    put_ready_catalog(live)
+    held = decide_on(live, TWO, SWEEPING)
+    expect(held, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
     assert held.fields["catalog"]["serviceID"] == "service-0"
     live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
-    assert "no right" in says(decided(live, TWO, SWEEPING), "CatalogFailed", (Act.DELETE, ("Role", "old")))
+    assert "no right" in expect(decide_on(live, TWO, SWEEPING), "CatalogFailed", (Act.DELETE, ("Role", "old")))
 
 
 # -- resources re-created in Keystone -----------------------------------------------------------------------------
@@ -342,7 +342,7 @@ def test_pending_removal_keeps_the_condition_false_but_does_not_hide_errors() ->
 def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
     """A newer K-ORC re-creates a vanished Service with a new id, and leaves its stale Endpoints Available."""
     live, (public, internal) = Live(), TWO.endpoints
-    whole(live)
+    put_ready_catalog(live)
     for endpoint in TWO.endpoints:
         live.put(
             manifests.entry(live.reg, TWO).endpoint(endpoint),
@@ -350,13 +350,13 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
             id_=ENDPOINT_ID,
             resource={"serviceID": "service-0"},
         )
-    says(decided(live), "CatalogRegistered")
+    expect(decide_on(live), "CatalogRegistered")
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
     live.put(
         manifests.entry(live.reg, TWO).endpoint(internal), *DONE, id_=ENDPOINT_ID, resource={"serviceID": "service-1"}
     )
-    decision = decided(live)
-    message = says(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
+    decision = decide_on(live)
+    message = expect(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
     for part in ("serviceID service-0", f"Service openstack/{P}service now has the id service-1", "created again"):
         assert part in message
     assert decision.linger
@@ -367,31 +367,31 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
         resource={"serviceID": "service-0"},
         deleting=True,
     )
-    says(decided(live), "WaitingForCatalog")
+    expect(decide_on(live), "WaitingForCatalog")
     live.drop(manifests.entry(live.reg, TWO).endpoint(public))
-    says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
+    expect(decide_on(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
     live.put(
         manifests.entry(live.reg, TWO).endpoint(public), *DONE, id_=ENDPOINT_ID, resource={"serviceID": "service-1"}
     )
-    says(decided(live), "CatalogRegistered")
+    expect(decide_on(live), "CatalogRegistered")
 
 
 @pytest.mark.parametrize("told", [{}, {"serviceID": ""}])
 def test_endpoint_without_a_reported_service_id_is_not_recreated(told: dict[str, str]) -> None:
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
     live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *DONE, id_=ENDPOINT_ID, resource=told)
-    says(decided(live), "CatalogRegistered")
+    expect(decide_on(live), "CatalogRegistered")
 
 
 def test_endpoint_that_korc_is_still_working_on_is_not_recreated() -> None:
     live = Live()
-    whole(live)
+    put_ready_catalog(live)
     live.put(
         manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]),
         WORKING,
         id_=ENDPOINT_ID,
         resource={"serviceID": "gone"},
     )
-    says(decided(live), "WaitingForCatalog")
+    expect(decide_on(live), "WaitingForCatalog")

@@ -61,7 +61,7 @@ def replaced(live: Live, user: Account, claims: frozenset[str] = frozenset()) ->
     return identity.former_identity(live.reg, user, live.seen, claims)
 
 
-def decided(live: Live, user: Account, claims: frozenset[str] = frozenset()) -> Decision:
+def decide_on(live: Live, user: Account, claims: frozenset[str] = frozenset()) -> Decision:
     gone, declared = replaced(live, user, claims), spec(ENTRY, user)
     marks, kinds = manifests.marks(live.reg.ref, live.reg.uid), sweep.OF_DECLARED_ACCOUNT
 
@@ -84,7 +84,7 @@ def test_renamed_user_is_deleted_with_its_passwords_and_roles_before_the_new_one
     live, new = there(), account("reader", create=True, userName="newer")
     assert replaced(live, new, held()).names == BOUND
     assert replaced(live, new) == FormerIdentity(), "who claimed nothing did not make it under that name"
-    decision = decided(live, new, held())
+    decision = decide_on(live, new, held())
     assert decision.verdict.reason == "WaitingForServiceAccounts"
     assert "user 'images'" in decision.verdict.message
     assert does(decision) == [
@@ -96,7 +96,7 @@ def test_renamed_user_is_deleted_with_its_passwords_and_roles_before_the_new_one
     for body in (delivery.password_secret(live.reg, 1), manifests.assignment(live.reg, "reader"),
                  manifests.user(live.reg, USER, 1, None)):  # fmt: skip
         live.drop(body)
-    assert (Act.CREATE, "User", f"{P}user-probe") in does(decided(live, new, held()))
+    assert (Act.CREATE, "User", f"{P}user-probe") in does(decide_on(live, new, held()))
 
 
 @pytest.mark.row("S13")

@@ -37,7 +37,7 @@ ENTRY, USER = FULL
 LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 
 
-def whole() -> Live:
+def all_children() -> Live:
     """The service is adopted, so its deletion needs no search for the endpoints of others."""
     live = Live()
     for body in (*everything(live.reg, FULL), manifests.entry(live.reg, ENTRY).region):
@@ -63,24 +63,24 @@ def swept(live: Live, entry: Catalog | None, user: Account | None) -> Removing:
 @pytest.mark.row("S15")
 @pytest.mark.parametrize("gone", [False, True])
 def test_dependents_are_deleted_first_and_managed_children_before_probes(gone: bool) -> None:
-    found = removal(whole(), gone=gone)
+    found = removal(all_children(), gone=gone)
     kinds = [kind for act, kind, _ in does(found) if act is Act.DELETE]
     assert list(dict.fromkeys(kinds)) == list(KINDS)
     assert kinds == sorted(kinds, key=KINDS.index)
     names = [name for _, _, name in does(found)]
     for what in ("service", "project", "user"):
         assert names.index(f"{P}{what}") < names.index(f"{P}{what}-probe")
-    assert len(names) == len(whole().children) == len(found.left)
+    assert len(names) == len(all_children().children) == len(found.left)
     assert found.linger
     if gone:  # K-ORC has no credentials any more; External Secrets may have its store
-        without = whole()
+        without = all_children()
         without.drop(delivery.push_secret(without.reg, "0" * 64))
         assert not removal(without, gone=True).linger
 
 
 @pytest.mark.row("S14")
 def test_cleanup_deletes_only_undeclared_children_that_have_our_labels_and_name_prefix() -> None:
-    live = whole()
+    live = all_children()
     for name, labels in ((f"{P}endpoint-internal", {}), ("not-ours", manifests.labels(live.reg.ref))):
         body = {"kind": KORC_ENDPOINT, "metadata": {"name": name, "namespace": "openstack", "labels": labels}}
         live.put(body, *DONE, labels=labels)
@@ -91,7 +91,7 @@ def test_cleanup_deletes_only_undeclared_children_that_have_our_labels_and_name_
 
 @pytest.mark.row("S13")
 def test_removing_catalog_or_account_deletes_all_its_children_and_keeps_those_of_the_other() -> None:
-    live = whole()
+    live = all_children()
     assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service", "Region"}
     account = does(swept(live, ENTRY, None))
     assert {kind for _, kind, _ in account} == set(KINDS) - {"Endpoint", "Service", "Region"}
@@ -100,7 +100,7 @@ def test_removing_catalog_or_account_deletes_all_its_children_and_keeps_those_of
 
 @pytest.mark.parametrize("kind", ["Service", "User", "Project"])
 def test_child_without_an_id_is_deleted_or_detached_according_to_its_probe(kind: str) -> None:
-    live = whole()
+    live = all_children()
     name = f"{P}{kind.lower()}"
     body = next(b for b in everything(live.reg, FULL) if (b["kind"].kind, b["metadata"]["name"]) == (kind, name))
     live.put(body, *LATCHED, finalizers=(f"openstack.k-orc.cloud/{kind.lower()}",))
@@ -139,7 +139,7 @@ def test_probe_result_from_before_the_deletion_is_not_trusted() -> None:
 
 @pytest.mark.parametrize("kind", ["Endpoint", "RoleAssignment"])
 def test_endpoints_and_role_assignments_without_an_id_are_deleted_without_a_probe(kind: str) -> None:
-    live = whole()
+    live = all_children()
     for body in everything(live.reg, FULL):
         if body["kind"].kind == kind:
             live.put(body, *LATCHED, finalizers=(f"openstack.k-orc.cloud/{kind.lower()}",))
@@ -149,7 +149,7 @@ def test_endpoints_and_role_assignments_without_an_id_are_deleted_without_a_prob
 @pytest.mark.parametrize("kind", ["User", "Endpoint", "RoleAssignment"])
 def test_child_without_korcs_finalizer_is_deleted_only_after_korc_has_set_it_again(kind: str) -> None:
     """A restore kept the status but not the finalizers. Deleting the object now would orphan its resource."""
-    live = whole()
+    live = all_children()
     body = next(b for b in everything(live.reg, FULL) if b["kind"].kind == kind and "resource" in b["spec"])
     name, id_ = body["metadata"]["name"], "" if kind == "RoleAssignment" else "x"
 
@@ -170,7 +170,7 @@ def test_child_without_korcs_finalizer_is_deleted_only_after_korc_has_set_it_aga
 @pytest.mark.parametrize("deleting", [False, True])
 def test_child_that_points_at_a_foreign_resource_is_detached_first(deleting: bool) -> None:
     """Even if the child is already being deleted or lacks K-ORC's finalizer."""
-    live, name = whole(), f"{P}project"
+    live, name = all_children(), f"{P}project"
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=(), recorded=False)
     seen = replace(live.seen, ids={KORC_PROJECT: "y"})
     found = decide_removal(sweep.ALL, manifests.marks(live.reg.ref, live.reg.uid), plane(), seen)
@@ -188,7 +188,7 @@ def set_by(live: Live, kind: str, name: str, manager: str) -> None:
 
 def test_finalizers_set_by_a_restore_are_removed_before_the_deletion() -> None:
     """K-ORC takes off its own by a server-side apply, which leaves what another field manager has set."""
-    live, name = whole(), f"{P}project"
+    live, name = all_children(), f"{P}project"
     guards = ("openstack.k-orc.cloud/project", "openstack.k-orc.cloud/user", "example.org/theirs")
 
     def first(**more: Any) -> list[tuple[Act, dict[str, object]]]:
@@ -207,7 +207,7 @@ def test_finalizers_set_by_a_restore_are_removed_before_the_deletion() -> None:
 
 def test_terminating_child_with_a_restored_finalizer_names_who_set_it() -> None:
     """The resource may still exist in Keystone, so only a person may remove the finalizer."""
-    live, name = whole(), f"{P}project"
+    live, name = all_children(), f"{P}project"
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{KORC_GROUP}/project",), deleting=True)
     set_by(live, KORC_PROJECT, name, "velero-server")
     found = removal(live)
@@ -217,7 +217,7 @@ def test_terminating_child_with_a_restored_finalizer_names_who_set_it() -> None:
 
 
 def test_remaining_children_are_reported_with_what_holds_them() -> None:
-    live = whole()
+    live = all_children()
     words = condition("Progressing", "True", "Progressing", "Waiting for finalizer openstack.k-orc.cloud/endpoint")
     live.put(manifests.entry(live.reg, ENTRY).service, words, id_="s", deleting=True)
     push = delivery.push_secret(live.reg, "0" * 64)
@@ -235,7 +235,7 @@ def stranded(live: Live, names: tuple[str, ...]) -> Seen:
 
 def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") -> Live:
     """A KeystoneService whose PushSecret is live, or has been terminating for the given time."""
-    live = whole()
+    live = all_children()
     push = delivery.push_secret(live.reg, "0" * 64)
     push["spec"]["deletionPolicy"] = policy
     ready = condition("Ready", "False", "Errored", message)
