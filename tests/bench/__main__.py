@@ -50,7 +50,7 @@ class Limits:
 
 LIMITS = {
     "project": Limits(1.3, 1.2, 15, 40),
-    "service": Limits(1.25, 1.25, 60, 40),
+    "service": Limits(1.25, 1.25, 64, 40),
     # A team's manual method delivers nothing, so the ratios to it have no limit. The events are its credential's.
     "team": Limits(None, None, 130, 80, resync=25),
 }

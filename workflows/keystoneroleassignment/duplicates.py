@@ -20,6 +20,8 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict
 
+IS_OLDER = "is older and names the same"
+
 
 def folded_group(spec: Spec) -> str:
     """Returns one name for all spellings of the order's group, or an empty string for a user's role."""
@@ -47,7 +49,7 @@ def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | No
     actor = "group" if "group" in inputs.order.spec else "user"
     return refuse(
         reasons.DUPLICATE,
-        f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest} is older and names the same {actor}, project and role;"
+        f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest} {IS_OLDER} {actor}, project and role;"
         " delete one of the two.",
     )
 

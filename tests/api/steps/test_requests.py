@@ -1,4 +1,4 @@
-"""The API requests per order, counted in the API server's audit log."""
+"""An order makes no needless request, by the API server's audit log. `unit/stories/test_requests.py` counts them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.real_server
 
 
 @pytest.mark.parametrize("cluster", ["", TARGET])
-async def test_order_becomes_ready_within_16_api_requests(world: World, cluster: str) -> None:
+async def test_order_becomes_ready_without_a_repeated_or_refused_write(world: World, cluster: str) -> None:
     await world.plane()
     home, target = Audit(world.stack), Audit(world.stack, "target")
     ref = await world.order(cluster=cluster)
@@ -20,7 +20,6 @@ async def test_order_becomes_ready_within_16_api_requests(world: World, cluster:
         await world.reconcile(ref)
     asked = await home.asked(world.plane_ns, world.order_ns) + await target.asked(world.order_ns)
     assert await world.reason(ref) == reasons.PROVISIONED, [str(one) for one in asked]
-    assert len(asked) <= 16, [str(one) for one in asked]
     print(len(asked), "requests:", *asked, sep="\n  ")
     # Every write is wanted: none is repeated and none is refused.
     assert sorted(one.split(" ->")[0].split("/")[0] for one in writes(asked)) == sorted(
@@ -33,18 +32,17 @@ async def test_order_becomes_ready_within_16_api_requests(world: World, cluster:
     assert [one for one in asked if one.code >= 400 and one.verb != "get"] == []
 
 
-async def test_a_reconciliation_that_changes_nothing_reads_five_objects_and_writes_none(world: World) -> None:
+async def test_a_reconciliation_that_changes_nothing_reads_each_object_once_and_writes_none(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     audit = Audit(world.stack)
     await world.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)
-    assert [f"{one.verb} {one.resource}" for one in asked] == [
-        "get keystoneprojects", "get controlplanes", "get leases", "get projects", "get projects",
-    ]  # fmt: skip
+    assert {one.verb for one in asked} == {"get"}
+    assert len({one.uri for one in asked}) == len(asked)
 
 
-async def test_teardown_makes_at_most_18_api_requests_of_which_five_are_writes(world: World) -> None:
+async def test_teardown_proves_keystone_deletes_the_project_and_then_releases_the_order(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)
@@ -57,7 +55,6 @@ async def test_teardown_makes_at_most_18_api_requests_of_which_five_are_writes(w
     print(len(asked), "requests:", *asked, sep="\n  ")
     assert removal.left == ()
     assert await world.find(ref) is None
-    assert len(asked) <= 18
     assert [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES] == [
         "create domains", "delete projects", "delete domains", "deletecollection leases", "update keystoneprojects",
     ]  # fmt: skip

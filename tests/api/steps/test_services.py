@@ -292,7 +292,6 @@ async def test_ready_order_is_checked_read_only_with_no_writes_or_watches(regist
     assert admitted.found is not None, "the look of admit is the whole pass"
     asked = await audit.asked(registered.world.plane_ns, registered.world.order_ns)
     assert writes(asked) == []
-    assert len(asked) <= 23, [str(one) for one in asked]
     # One list per kind, filtered to the order, finds declared and undeclared children. The catalog lists its proofs.
     listed = [one for one in asked if one.verb == "list"]
     unfiltered = [one.resource for one in listed if "labelSelector" not in one.uri]

@@ -8,7 +8,7 @@ import pytest
 
 from deploy.local.parts.keystone import REGION
 from tests.support.stack.entries import endpoints
-from tests.support.stack.services import account
+from tests.support.stack.services import account, has_regions
 from tests.support.stack.stage import CP, until
 from tests.support.stack.tenants import Ordered
 
@@ -28,7 +28,8 @@ async def test_entry_appears_in_the_catalog_can_be_changed_and_is_removed(entrie
         serviceID=service["id"], endpoints=[{"interface": each, "id": ids[each]} for each in ("public", "internal")]
     )
 
-    assert await entry.found_in(REGION) == []
+    in_region = ["https://dns.example.com/public"] if await has_regions(entry.stage) else []
+    assert await entry.found_in(REGION) == in_region
     for region, id_ in re.findall(r"openstack endpoint set --region (\w+) (\w+)", message):
         await entry.stage.keystone.request("PATCH", f"/endpoints/{id_}", {"endpoint": {"region_id": region}})
     await entry.edit(endpoints=endpoints("public", host="moved.example.com"))

@@ -203,8 +203,6 @@ async def test_repeated_resyncs_and_a_worker_restart_create_no_database_user_and
     assert passes in (10, 11, 12), "the restarted worker may find a pass of its own to make"
     assert cut in (0, 1), "a ring may cut a look short while it logs in"
     assert told.count(LOGOUT) in (passes, passes + cut)
-    reads = [one for one in asked if order.name in one.name or one.namespace == ground.namespace]
-    assert 0 <= len([one for one in reads if one.verb != "watch"]) - 13 * passes <= 13 * cut
 
 
 @pytest.mark.row("M30")

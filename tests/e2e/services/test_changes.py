@@ -16,6 +16,7 @@ from tests.support.stack.services import (
     BESIDE_THE_PLANE,
     FINALIZER,
     ORDERS,
+    REGIONS,
     RESOURCES,
     Service,
     account,
@@ -41,9 +42,9 @@ async def own_plane(real_stack: Stage) -> AsyncIterator[Plane]:
     }
     await real_stack.plane(plane, spec, "team-b")
     yield plane
-    for kind in BESIDE_THE_PLANE:
-        for one in await kube.items(real_stack.stack, "management", RESOURCES[kind], plane.namespace):
-            await real_stack.delete("management", RESOURCES[kind], plane.namespace, one["metadata"]["name"])
+    for resource in (*(RESOURCES[kind] for kind in BESIDE_THE_PLANE), REGIONS):
+        for one in await kube.items(real_stack.stack, "management", resource, plane.namespace):
+            await real_stack.delete("management", resource, plane.namespace, one["metadata"]["name"])
     await real_stack.drop_plane(plane)
 
 
@@ -135,7 +136,9 @@ async def test_unlisted_namespace_freezes_its_orders_until_it_is_listed_again(
     )
     late = full_service(register, "late", plane=own_plane, namespace="team-b")
     await asyncio.gather(frozen.place(), leaves.place())
-    ready, _ = await asyncio.gather(frozen.is_ready(), leaves.is_ready())
+    await asyncio.gather(frozen.is_ready(), leaves.is_ready())
+    await frozen.resync()  # both have one type, and its first status may precede the other's service
+    ready = await frozen.is_ready()
     before, delivered = await frozen.objects(), await frozen.consumer()
 
     await listed()

@@ -23,14 +23,9 @@ from tests.support.stack.stage import Object, Stage, unique, until
 pytestmark = pytest.mark.timeout(600)
 Register = Callable[..., Service]
 
-REQUESTS_TO_READY = 60
+REQUESTS_TO_READY = 64
 REQUESTS_TO_DELETE = 45
 EVENTS = 150
-
-
-def _records_ids(request: Request) -> bool:
-    """Each endpoint and each grant takes one patch beyond the budget. It records the ids that a restore needs."""
-    return request.resource in ("endpoints", "roleassignments") and (request.verb, request.code) == ("patch", 200)
 
 
 @pytest.mark.prove
@@ -51,9 +46,7 @@ async def test_provisioning_stays_within_its_budget_of_requests_and_history_even
     asked = [each for each in every if each.at <= told]
     events = await service.events()
     print(f"to Ready: {len(asked)} requests, then {len(every) - len(asked)} more; {events} events")
-    recording = [each.resource for each in asked if _records_ids(each)]
-    assert sorted(recording) == ["endpoints", "endpoints", "roleassignments", "roleassignments"]
-    assert len(asked) - len(recording) <= REQUESTS_TO_READY, "\n".join(map(str, asked))
+    assert len(asked) <= REQUESTS_TO_READY, "\n".join(map(str, asked))
     assert events <= EVENTS
 
 

@@ -34,8 +34,15 @@ RESOURCES = {kind: f"{kind.lower()}s.{KORC}" for kind in BESIDE_THE_PLANE} | {
     "PushSecret": PUSHES,
     "ExternalSecret": FETCHES,
 }
+REGIONS = f"regions.{KORC}"
+"""Not in `RESOURCES`, because only a K-ORC newer than 2.6 has the kind. An order with endpoints then imports one."""
 SERVICE_TYPE = "registry" + os.environ.get("PYTEST_XDIST_WORKER", "")
 """Each test process has its own, because an order reports the other services of its type."""
+
+
+async def has_regions(stage: Stage) -> bool:
+    """True if the stack's K-ORC puts endpoints into their region."""
+    return await kube.get(stage.stack, "management", "customresourcedefinitions", None, REGIONS) is not None
 
 
 def slug(role: str) -> str:
@@ -268,6 +275,8 @@ class Service(Placed):
     async def left_nothing(self, *, project_stays: bool = False) -> None:
         """No child, no claim, nothing in OpenBao or Keystone, and no run is left of a deleted order."""
         assert await self.left() == {}
+        regions = await kube.items(self.stage.stack, "management", REGIONS, self.plane.namespace)
+        assert [region for region in regions if region["metadata"]["name"].startswith(self.prefix)] == []
         assert await self.consumer() is None
         assert (await self.stored(), await self.stored("metadata")) == (None, None)
         assert self.catalog is None or await self.service_rows() == []

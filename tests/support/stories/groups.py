@@ -8,6 +8,7 @@ from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.tenants import PROJECT, prefix
 from tests.support.world import World
 from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, LEASE
+from workflows.keystoneroleassignment.duplicates import IS_OLDER
 from workflows.reconcile.naming import CLAIMS, GRANT
 from workflows.reconcile.order import OrderRef
 
@@ -156,6 +157,6 @@ class Groups(KeystoneStory):
         """A restored or replaced order can be younger than its duplicate, which then has to be Ready in its place."""
         if (self.was_restored or self.was_replaced) and left_out.DUPLICATES_REORDERED in self.left_out:
             conditions = await self.world.conditions(ref)
-            if " is older " in conditions["Ready"]["message"]:
+            if IS_OLDER in conditions["Ready"]["message"]:
                 ref = self.ref("two" if ref.name == "one" else "one")
         await super().is_served_again(ref)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from activities.clients.kube.cluster import Object
 from workflows.api.kinds import KORC_GROUP
-from workflows.keystone.resync.record import FINDING
+from workflows.keystone.resync.record import FINDING, IN_DOUBT
 
 if TYPE_CHECKING:
     from tests.support.stories.story import Story
@@ -71,7 +71,7 @@ class Resyncs:
 def _finding(child: Object) -> str | None:
     """A doubt is no finding: it only makes the order ask Keystone, and no status shows it."""
     recorded = (child["metadata"].get("annotations") or {}).get(FINDING)
-    return None if recorded == "in doubt" else recorded
+    return None if recorded == IN_DOUBT else recorded
 
 
 def _described(child: Object) -> str:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import DOMAIN, SOMEBODY
+from tests.support.stories import left_out
 from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, prefix
@@ -172,10 +173,8 @@ class Sharing(KeystoneStory):
         assert len(owners) <= 1, "the group's role has two owners"
         assert self.is_granted() or not owners, "an order is Ready, and the group lacks the role"
         assert people or not self.is_granted(), "the group's role outlives its orders"
-        # A restored order keeps its claim, and never grants a role again that was revoked after the backup.
-        statuses = str([live.get("status") for live in people])
-        is_reported = self.was_restored and ("MissingInKeystone" in statuses or "WaitingForProject" in statuses)
-        if self.in_use and not is_reported and await self.lives("two-project") and await self.lives("two-people"):
+        is_wanted = self.in_use and await self.lives("two-project") and await self.lives("two-people")
+        if is_wanted and not any(map(self._blocks_after_restore, people)):
             assert self.is_granted(), "no order has taken the group's role over"
             assert await self.reason("two-people") != "RoleAssignmentCollision", "an ordered role counts as hand-made"
 
@@ -184,6 +183,16 @@ class Sharing(KeystoneStory):
             for ref in self.named("one-role"):
                 live = await self.world.find(ref)
                 assert live is None or "deletionTimestamp" not in live["metadata"], f"the renamed {ref.name!r} stays"
+
+    def _blocks_after_restore(self, order: Object) -> bool:
+        """True for a restored order that has the grant's claim, and reports that it cannot grant the role again."""
+        if not self.was_restored or left_out.RESTORED_CLAIM not in self.left_out:
+            return False
+        claim = {CLAIMS: GRANT, f"c5c3.io/{ROLE.lower()}-name": order["metadata"]["name"]}
+        labels = (live["metadata"].get("labels") or {} for live in self.admin.objects.values())
+        has_claim = any(claim.items() <= its_labels.items() for its_labels in labels)
+        reasons = {condition["reason"] for condition in order["status"]["conditions"]}
+        return has_claim and bool(reasons & {"MissingInKeystone", "WaitingForProject"})
 
     async def undo_restores_the_orders(self) -> None:
         """The second team's order would take the group's role over, and keep it."""

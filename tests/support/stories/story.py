@@ -417,13 +417,17 @@ class Story:
         """Checks that deletions have completed."""
         for name in self.orders:
             live = await self.find(name)
-            assert live is None or "deletionTimestamp" not in live["metadata"], f"{name!r} stays: {_says(live)}"
+            assert live is None or "deletionTimestamp" not in live["metadata"], (
+                f"{name!r} stays: {_conditions_text(live)}"
+            )
 
     async def lockout_has_left_nothing(self) -> None:
         """Checks that no order is still refused, and that only what a person has disabled is disabled."""
         for ref in self.all_refs():
             live = await self.world.find(ref)
-            assert ACCESS_REVOKED not in _conditions_text(live), f"{ref.name!r} is still refused: {_says(live)}"
+            assert ACCESS_REVOKED not in _conditions_text(live), (
+                f"{ref.name!r} is still refused: {_conditions_text(live)}"
+            )
         for id_, row in self.made_for_orders().items():
             assert row.fields.get("enabled", True) or id_ in self.disabled, f"{row.maker} stays disabled"
 
@@ -451,7 +455,7 @@ class Story:
 
     async def is_served_again(self, ref: OrderRef) -> None:
         live = await self.world.live(ref)
-        assert ready(live), f"{ref.name!r} is not Ready after the undo: {_says(live)}"
+        assert ready(live), f"{ref.name!r} is not Ready after the undo: {_conditions_text(live)}"
 
     def resources(self) -> object:
         """The content of the systems in which the orders create something."""
@@ -496,7 +500,7 @@ class Story:
         """Checks that no order left anything in any system."""
         for ref in self.all_refs():
             live = await self.world.find(ref)
-            assert live is None, f"the order {ref.name!r} stays: {_says(live)}"
+            assert live is None, f"the order {ref.name!r} stays: {_conditions_text(live)}"
         labels = {f"c5c3.io/{ref.kind.lower()}-name" for ref in self.all_refs()}
         found = self.admin.objects.items()
         left = [

@@ -15,6 +15,7 @@ from tests.support.stories.groups import Groups
 from tests.support.stories.known import Limit, play_limit
 from tests.support.stories.planes import EditedPlane
 from tests.support.stories.services import Services
+from tests.support.stories.sharing import Sharing
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 
@@ -226,3 +227,16 @@ def test_undo_gives_a_role_back_to_the_younger_of_two_duplicates(how) -> None:
         a revocation and its undo are planned for the end
         """
     play_limit(left_out.DUPLICATES_REORDERED, Groups, lines, fails_with="'one' is not Ready after the undo")
+
+
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A deleted order for a group's role is restored")
+def test_groups_role_is_granted_although_a_restore_brings_back_its_former_owner() -> None:
+    lines = """
+        the order 'one-people' is placed; a minute passes
+        a backup is made
+        the order 'one-people' is deleted; a minute passes
+        nothing happens; a minute passes
+        what is missing is restored from the backup; a minute passes
+        the order 'two-people' is placed; a minute passes
+        """
+    play_limit(left_out.RESTORED_CLAIM, Sharing, lines, fails_with="no order has taken the group's role over")

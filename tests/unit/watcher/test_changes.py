@@ -25,8 +25,9 @@ MADE: dict[str, Object] = {
     "plane": plane(annotations={"c5c3.io/x": "1"}),
     "child": child(status="False"),
     "user": with_condition(part("u", of=service(), annotations={GENERATION: "1"}), "Available", "True",
-                 resource={"name": "images", "appliedPasswordRef": "p-password-v1"}),
-    "delivery": with_condition(part("d", of=service(), annotations={"a": "b"}), "Ready", "True", syncedResourceVersion="1-a"),
+                           resource={"name": "images", "appliedPasswordRef": "p-password-v1"}),
+    "delivery": with_condition(part("d", of=service(), annotations={"a": "b"}), "Ready", "True",
+                               syncedResourceVersion="1-a"),
     "secret": secret("s", of=service()),
 }  # fmt: skip
 

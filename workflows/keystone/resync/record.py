@@ -26,8 +26,8 @@ from workflows.reconcile.decision import Write, annotate, patch
 from workflows.reconcile.observed import reference_to
 
 FINDING = "c5c3.io/keystone-finding"
-"""Annotation of a child: its `RecordedFinding`, as JSON, or `_IN_DOUBT` until Keystone has been asked."""
-_IN_DOUBT = "in doubt"
+"""Annotation of a child: its `RecordedFinding`, as JSON, or `IN_DOUBT` until Keystone has been asked."""
+IN_DOUBT = "in doubt"
 
 _COMPARED = {
     KORC_DOMAIN: ("name",),
@@ -87,11 +87,11 @@ def recording(child: Child, finding: RecordedFinding | None) -> tuple[Write, ...
 
 def doubting(child: Child) -> tuple[Write, ...]:
     """Returns the write after which the order asks Keystone about the child, as it does at a resync."""
-    return () if has_finding(child) else (annotate(reference_to(child), FINDING, _IN_DOUBT),)
+    return () if has_finding(child) else (annotate(reference_to(child), FINDING, IN_DOUBT),)
 
 
 def is_in_doubt(child: Child) -> bool:
-    return child.metadata.annotations.get(FINDING) == _IN_DOUBT
+    return child.metadata.annotations.get(FINDING) == IN_DOUBT
 
 
 def version_of(child: Child) -> str:
