@@ -1,10 +1,14 @@
 """Sphinx configuration. The build needs no network."""
 
+import tomllib
+from pathlib import Path
+
 project = "c5c3-orders"
+release = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text())["project"]["version"]
 copyright = "the c5c3-orders authors"
 extensions = ["myst_parser"]
 html_theme = "furo"
-html_title = "c5c3-orders"
+html_title = f"{project} {release}"
 html_static_path = ["static"]
 html_css_files = ["site.css"]
 html_js_files = ["site.js"]

@@ -1,4 +1,4 @@
-"""The tests. A folder's name says what its tests need; CONTRIBUTING.md says when to run which."""
+"""The tests. A folder's name says what its tests need; docs/testing.md says when to run which."""
 
 import gc
 import os

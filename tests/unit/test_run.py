@@ -46,8 +46,8 @@ def test_every_path_of_a_phase_exists():
             assert not name or f"def {name}(" in (ROOT / "tests" / file).read_text(), path
 
 
-def test_the_contributors_guide_lists_the_phases_in_their_order():
-    section = (ROOT / "CONTRIBUTING.md").read_text().partition("### Phases")[2].partition("\n#")[0]
+def test_the_page_on_testing_lists_the_phases_in_their_order():
+    section = (ROOT / "docs" / "testing.md").read_text().partition("## Phases")[2].partition("\n#")[0]
     _, _, *listed = (name.strip("`") for *_, name, _ in rows(section))
     assert listed == [phase.name for phase in (*QUICK, *REST, *PROVE)]
 
