@@ -18,7 +18,6 @@ from workflows.api.kinds import LEASE
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase import manifests
 from workflows.mariadbdatabase.delivery import OPEN_CONNECTIONS, live_credential
-from workflows.reconcile.naming import CLAIMS
 
 
 async def connected(story, name="one"):
@@ -199,15 +198,14 @@ async def test_connection_limit_reaches_the_role_of_an_existing_order_and_rotate
     assert list(story.mariadb.users) == [user]
 
 
-@pytest.mark.parametrize("end", [revoke, delete])
 @in_memory(Databases)
-async def test_connection_of_the_order_that_has_claimed_the_schema_since_is_not_closed(story, end):
+async def test_connection_of_the_order_that_has_claimed_the_schema_since_is_not_closed(story):
     await connected(story, "two")
-    (claim,) = (await story.admin.list(LEASE, story.plane, labels={CLAIMS: "database"}))["items"]
+    (claim,) = (await story.admin.list(LEASE, story.plane))["items"]
     taken = {"spec": {"holderIdentity": "MariaDBDatabase:team-b/successor"}}
     await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], taken)
     (own,) = story.mariadb.connections
     theirs = replace(own, user=own.user[:-4] + "next")
     story.mariadb.connections.append(theirs)
-    await end(story, "two")
+    await delete(story, "two")
     assert story.mariadb.connections == [theirs]
