@@ -41,7 +41,7 @@ test-pods: .venv/ready            ## builds the image, and installs the chart on
 test-fresh: .venv/ready           ## the README's commands, as a new user of a minimal Debian 13; needs root
 	$(RUN) -m tests.fresh $(ARGS)
 
-check: .venv/ready                ## seconds, no stack: lint, types, import contracts, pure tests
+check: .venv/ready                ## no stack: lint, types, import contracts, pure tests
 	$(RUN) -m tests.run check
 
 docs: .venv/ready                 ## the documentation as a site in build/docs; a warning is an error

@@ -15,11 +15,11 @@ with workflow.unsafe.imports_passed_through():
 class ControlPlane(Serving):
     """Serves a plane that no other operator serves. It has no teardown.
 
-    Each reconciliation runs these activities between `admit` and `report`:
+    If `admit` finds work to do, these steps run as activities, and `report` writes the status:
 
     provision_plane       writes the secret stores
     probe_plane           then checks that Keystone accepts the admin's login, and gives that to K-ORC
-    check_plane_database  checks OpenBao's connection to the MariaDB instead, on a plane without a Keystone
+    check_plane_database  replaces both without a Keystone: writes the stores, and checks the MariaDB through OpenBao
     """
 
     kind = KIND

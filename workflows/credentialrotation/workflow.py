@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class CredentialRotation(Serving):
     """Carries out one rotation. It makes no children, and so has no teardown.
 
-    Each reconciliation runs this activity between `admit` and `report`:
+    If `admit` finds work to do, this step runs as an activity, and `report` writes the status:
 
     rotate_credential  requests the next credential, and waits for its delivery
     """

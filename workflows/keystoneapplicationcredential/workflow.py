@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class KeystoneApplicationCredential(Rotating):
     """Keeps a valid application credential in the order's Secret.
 
-    Each reconciliation runs these activities between `admit` and `report`:
+    If `admit` finds work to do, these steps run as activities, and `report` writes the status:
 
     provision_credential  creates each generation, and revokes the previous one after its grace period
     deliver_credential    then writes the Secret, and its backup if the plane has a store

@@ -13,7 +13,7 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneCatalogEntryTeardown(Teardown):
-    """Compensates the order's steps. The finalizer stays until the activity `remove_catalog_entry` has done all this:
+    """Compensates the order's steps. Before `release` removes the finalizer, the activity `remove_catalog_entry`:
 
     1. Deletes the Endpoints, and then the Service. A service with foreign endpoints stays in the catalog.
     2. Releases the claims.

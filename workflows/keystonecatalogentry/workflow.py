@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class KeystoneCatalogEntry(Serving):
     """Keeps a service and its endpoints in the catalog.
 
-    Each reconciliation runs this activity between `admit` and `report`:
+    If `admit` finds work to do, this step runs as an activity, and `report` writes the status:
 
     provision_catalog_entry  probes and claims type and name, then creates the Service and its Endpoints
     """

@@ -13,7 +13,7 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneProjectTeardown(Teardown):
-    """Compensates the order's steps. The finalizer stays until the activity `remove_project` has done all this:
+    """Compensates the order's steps. Before `release` removes the finalizer, the activity `remove_project`:
 
     1. Deletes the Project. The project stays in Keystone if it is retained, imported, or used by another order.
     2. Releases the claims.

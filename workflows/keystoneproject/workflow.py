@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class KeystoneProject(Serving):
     """Keeps a project in Keystone.
 
-    Each reconciliation runs this activity between `admit` and `report`:
+    If `admit` finds work to do, this step runs as an activity, and `report` writes the status:
 
     provision_project  probes and claims the name and creates the Project, or imports an existing project
     """

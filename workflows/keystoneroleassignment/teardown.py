@@ -13,7 +13,7 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneRoleAssignmentTeardown(Teardown):
-    """Compensates the order's steps. The finalizer stays until the activity `remove_assignment` has done all this:
+    """Compensates the order's steps. Before `release` removes the finalizer, the activity `remove_assignment`:
 
     1. Detaches the RoleAssignment if its grant is another order's.
     2. Deletes it with its imports, and has Keystone confirm that the role is revoked.

@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class KeystoneRoleAssignment(Serving):
     """Keeps one role of a user or a group on a project.
 
-    Each reconciliation runs this activity between `admit` and `report`:
+    If `admit` finds work to do, this step runs as an activity, and `report` writes the status:
 
     assign_role  imports the role and any group, claims the grant, and creates the RoleAssignment
     """

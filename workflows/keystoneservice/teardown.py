@@ -13,9 +13,9 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneServiceTeardown(Teardown):
-    """Compensates the order's steps. The finalizer stays until the activity `remove_registration` has done all this:
+    """Compensates the order's steps. Before `release` removes the finalizer, the activity `remove_registration`:
 
-    1. Waits up to ten minutes for K-ORC objects that log in with the delivered Secret.
+    1. Deletes the delivered Secret first if K-ORC objects log in with it, and waits up to ten minutes for them.
     2. Deletes the children in `sweep.ALL`: credentials, roles, catalog, User, Project, delivery and passwords.
     3. Releases the claims.
     """

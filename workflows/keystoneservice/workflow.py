@@ -21,7 +21,7 @@ __all__ = ["KeystoneService", "Rotated"]
 class KeystoneService(Rotating):
     """Keeps the order's catalog entry and account as declared.
 
-    Each reconciliation runs these activities between `admit` and `report`:
+    If `admit` finds work to do, these steps run as activities, and `report` writes the status:
 
     provision_catalog             creates the Service and its Endpoints, side by side with the other steps
     provision_account             creates the Project, the password, the User and its RoleAssignments

@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class KeystoneUser(Rotating):
     """Keeps a user in Keystone, and its password in the order's Secret.
 
-    Each reconciliation runs these activities between `admit` and `report`:
+    If `admit` finds work to do, these steps run as activities, and `report` writes the status:
 
     provision_user    probes and claims the name, creates password and User, and rotates the password
     deliver_password  then writes the Secret, and its backup if the plane has a store

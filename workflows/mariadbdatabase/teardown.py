@@ -13,7 +13,7 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class MariaDBDatabaseTeardown(Teardown):
-    """Compensates the order's steps. The finalizer stays until the activity `remove_database` has done all this:
+    """Compensates the order's steps. Before `release` removes the finalizer, the activity `remove_database`:
 
     1. Revokes the logins in OpenBao, closes their connections, and deletes the role.
     2. Deletes the ExternalSecret.

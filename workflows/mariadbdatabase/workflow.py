@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class MariaDBDatabase(Serving):
     """Keeps a schema on the plane's MariaDB, and a login for it in the order's Secret.
 
-    Each reconciliation runs these activities between `admit` and `report`:
+    If `admit` finds work to do, these steps run as activities, and `report` writes the status:
 
     provision_database  claims and creates the schema, writes OpenBao's role, and has a login fetched
     deliver_database    then writes that login into the Secret

@@ -13,7 +13,7 @@ with workflow.unsafe.imports_passed_through():
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class RabbitMQVhostTeardown(Teardown):
-    """Compensates the order's steps. The finalizer stays until the activity `remove_vhost` has done all this:
+    """Compensates the order's steps. Before `release` removes the finalizer, the activity `remove_vhost`:
 
     1. Removes the users from the broker.
     2. Deletes the backup, and then the passwords and the delivered Secret.

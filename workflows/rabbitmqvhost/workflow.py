@@ -15,7 +15,7 @@ with workflow.unsafe.imports_passed_through():
 class RabbitMQVhost(Rotating):
     """Keeps a vhost on the plane's broker, and a login for it in the order's Secret.
 
-    Each reconciliation runs these activities between `admit` and `report`:
+    If `admit` finds work to do, these steps run as activities, and `report` writes the status:
 
     provision_vhost  creates the Vhost, and a User and a Permission for each generation
     deliver_vhost    then writes the Secret, and its backup if the plane has a store
