@@ -25,12 +25,14 @@ from workflows.reconcile.order import OrderRef
 class Deferral(Enum):
     """Why an order's signal is put off.
 
-    TURN     the orders that it needs are being worked on
-    BLOCKED  an order that it needs is missing, has failed or stays. The rest of an apply or a deletion may change that
-    GONE     the order is gone, and its run is about to end by itself
+    TURN      the orders that it needs are being worked on
+    EXPECTED  an order has yet to be created or deleted, which the rest of an apply or a deletion may do
+    BLOCKED   an order that it needs reports an obstacle
+    GONE      the order is gone, and its run is about to end by itself
     """
 
     TURN = auto()
+    EXPECTED = auto()
     BLOCKED = auto()
     GONE = auto()
 
@@ -84,6 +86,7 @@ class References:
         self._ends: dict[OrderRef, frozenset[tuple[_End, bytes]]] = {}
         self._orders: dict[_End, set[OrderRef]] = {}
         self._states: dict[OrderRef, _State] = {}
+        self._arrivals: dict[tuple[str, str], int] = {}
 
     def update(self, ref: OrderRef, body: Object | None) -> set[OrderRef]:
         """Records an order's references, or removes them for None. Returns the linked orders that need a signal."""
@@ -102,6 +105,7 @@ class References:
         if state is not None:
             self._ends[ref] = after
             self._states[ref] = state
+        self._count_arrivals(ref, _arrivals_of(state) - _arrivals_of(former_state))
 
         linked: set[OrderRef] = set()
         for end, digest in before ^ after:
@@ -114,6 +118,15 @@ class References:
             linked.update(target for targets in self._targets(ref) for target in targets if self._is_leaving(target))
         return linked - {ref}
 
+    def arrivals(self, ref: OrderRef) -> int:
+        """Returns a number that rises with each creation and each deletion of an order in this order's namespace."""
+        return self._arrivals.get((ref.cluster, ref.namespace), 0)
+
+    def _count_arrivals(self, ref: OrderRef, change: int) -> None:
+        place = (ref.cluster, ref.namespace)
+        if total := self._arrivals.pop(place, 0) + change:
+            self._arrivals[place] = total
+
     def wait_of(self, ref: OrderRef) -> Deferral | None:
         """Returns why an existing order cannot go on yet, or None if it may be able to."""
         if ref not in self._states:
@@ -124,12 +137,14 @@ class References:
         if phase is _Phase.WAITING:
             return self._wait_for_targets(ref)
         if any(self._is_leaving(target) for targets in self._targets(ref) for target in targets):
-            return Deferral.BLOCKED  # it is probably deleted next
+            return Deferral.EXPECTED  # it is probably deleted next
         return None
 
     def _wait_for_holders(self, ref: OrderRef) -> Deferral | None:
         wait = None
         for holder in self._holders(ref):
+            if not self._is_deleted(holder):
+                return Deferral.EXPECTED
             if not self._is_leaving(holder):
                 return Deferral.BLOCKED
             wait = Deferral.TURN
@@ -139,14 +154,14 @@ class References:
         wait = None
         for targets in self._targets(ref):
             if not targets:
-                return Deferral.BLOCKED
+                wait = Deferral.EXPECTED
             for target in targets:
                 state = self._states[target]
                 if state.phase is _Phase.USABLE:
                     continue
                 if state.phase is _Phase.DELETING or not state.in_progress:
                     return Deferral.BLOCKED
-                wait = Deferral.TURN
+                wait = wait or Deferral.TURN
         return wait
 
     def _targets(self, ref: OrderRef) -> Iterator[set[OrderRef]]:
@@ -216,6 +231,13 @@ class References:
                     _End(reference, place, reference.target_key(ref.name, spec), reference.divided_by(spec), True),
                     state,
                 )
+
+
+def _arrivals_of(state: _State | None) -> int:
+    """Counts an existing order's creation, and its deletion."""
+    if state is None:
+        return 0
+    return 2 if state.phase is _Phase.DELETING else 1
 
 
 def _phase_of_live(body: Object) -> _Phase:

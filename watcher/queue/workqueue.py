@@ -50,7 +50,7 @@ class Rates:
     fold_child  that interval for events of children; longer, as a signal costs four history events and a workflow task
     hold        the longest time that events of children are held back while their order has no current status
     turn        the longest time that a signal is put off for other orders. After it, the order reports its wait
-    blocked     that time for `Deferral.BLOCKED`
+    blocked     that time for `Deferral.BLOCKED`, and for `Deferral.EXPECTED` once no more orders arrive
     gone        that time for `Deferral.GONE`
     per_second  signals per second in total, with a burst of one second's worth
     cold        signals per second to converged orders at a cold start
@@ -78,6 +78,7 @@ class _Signal:
     unhealthy              the objects, by their `origin`, whose latest event a Ready order cannot ignore
     may_wait               all its events may wait for the order's turn
     wait, wait_ends        why it is put off, and until when
+    arrivals               `References.arrivals` at the last check of that wait
     refused_at             when Temporal last rejected it
     alone                  Temporal rejects this order but accepts others
     """
@@ -91,6 +92,7 @@ class _Signal:
     may_wait: bool = True
     wait: Deferral | None = None
     wait_ends: float = 0.0
+    arrivals: int = 0
     attempts: int = 0
     refused_at: float = 0.0
     alone: bool = False
@@ -262,12 +264,20 @@ class WorkQueue:
         wait = None
         if signal.may_wait and not signal.attempts:
             wait = self._index.links.wait_of(ref) if ref in self._index else Deferral.GONE
-        if wait is signal.wait:
+        # A large batch that is sorted by kind takes longer than `Rates.blocked` to arrive.
+        arrivals = self._index.links.arrivals(ref)
+        batch_goes_on = wait is Deferral.EXPECTED and arrivals > signal.arrivals
+        signal.arrivals = arrivals
+        if wait is signal.wait and not batch_goes_on:
             return
         rates = self._rates
-        seconds = {None: 0.0, Deferral.TURN: rates.turn, Deferral.BLOCKED: rates.blocked, Deferral.GONE: rates.gone}[
-            wait
-        ]
+        seconds = {
+            None: 0.0,
+            Deferral.TURN: rates.turn,
+            Deferral.EXPECTED: rates.blocked,
+            Deferral.BLOCKED: rates.blocked,
+            Deferral.GONE: rates.gone,
+        }[wait]
         signal.wait = wait
         signal.wait_ends = min(time.monotonic() + seconds, signal.since + rates.turn)
 

@@ -81,6 +81,15 @@ class Team(House):
         await asyncio.sleep(seconds)
         return {ref.name for ref in self._signaller.signalled}
 
+    async def during_batch(self, namespace="team-a", **metadata):
+        """The team's orders that are signalled while ten other users are written, one in each second."""
+        signalled = set()
+        for number in range(10):
+            body = order(f"other-{number}", namespace, finalizers=[finalizer("KeystoneUser")], **metadata)
+            self.handler(kinds.KEYSTONE_USER).on_event("MODIFIED", body)
+            signalled |= await self.within(1)
+        return signalled & set(TEAM)
+
     async def at_once(self):
         return await self.within(0.3)
 
@@ -258,3 +267,29 @@ async def test_signal_of_a_revocation_or_a_plane_never_waits(team):
     await team.within(5)
     team.queue.enqueue(team.index)
     assert await team.at_once() == set(TEAM)
+
+
+@clock.virtual
+async def test_new_role_waits_for_its_missing_user_until_a_long_apply_has_ended(team):
+    await team.serve("project")
+    team.create("role")
+    assert await team.during_batch() == set()
+    assert await team.within(4) == {"role"}
+
+
+@clock.virtual
+async def test_deleted_project_waits_for_its_holders_until_a_long_deletion_has_ended(team):
+    await team.serve(*TEAM)
+    await team.during_batch()
+    team.delete("project")
+    assert await team.during_batch(deletionTimestamp=DELETING) == {"user"}, "whose login names the project"
+    assert await team.within(4) == {"project", "role", "credential"}
+
+
+@clock.virtual
+async def test_batch_delays_neither_another_namespace_nor_the_report_of_a_failed_user(team):
+    team.create("credential")
+    assert await team.during_batch("team-b") == {"credential"}
+    team.create("user", "role")
+    team.report("user", "UserCollision")
+    assert "role" in await team.during_batch()
