@@ -61,7 +61,7 @@ def _first_false(outcome: Outcome) -> Verdict | None:
 
 def _skipped(step: Step, blocker: Verdict) -> Outcome:
     if step.skipped is None:
-        return Outcome()  # the blocker reports on this step's condition too
+        return Outcome(verdicts=())  # the blocker reports on this step's condition too
     return Outcome(verdicts=(step.skipped(blocker),))
 
 
