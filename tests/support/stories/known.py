@@ -45,6 +45,15 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
         the namespace is revoked; a minute passes
         """,
     ),
+    "a restricted admin who is refused the deletion of a credential without an id": (
+        EditedPlane,
+        MAIN,
+        """
+        Keystone stops answering
+        the namespace is revoked; a minute passes
+        the plane is changed to an application credential; 10 minutes pass
+        """,
+    ),
     "a restore from before a password's rotation": (
         Tenants,
         V2_6,

@@ -101,6 +101,7 @@ RESTORED_BEFORE_UNDO = LeftOut(
     when=lambda story: story.revocations.requested,
 )
 RESTORED_CLAIM = LeftOut("test_groups_role_is_granted_although_a_restore_brings_back_its_former_owner")
+DELETED_ROLE_REVOKED = LeftOut("test_undo_brings_back_a_credential_that_holds_the_deletion_of_its_role")
 DUPLICATES_REORDERED = LeftOut("test_undo_gives_a_role_back_to_the_younger_of_two_duplicates")
 RESTRICTED_AFTER_404 = LeftOut("test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404")
 STATE_NOT_REPORTED = LeftOut("test_undo_enables_a_user_whose_state_korc_has_reported_late")

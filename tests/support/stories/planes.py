@@ -319,8 +319,10 @@ class EditedPlane(ServedPlane):
         if left_out.RESTRICTED_ADMIN not in self.left_out:
             return logins
         deleting = (live for live in self.admin.objects.values() if "deletionTimestamp" in live["metadata"])
-        ids = {live["status"].get("id") for live in deleting if _NOT_ALLOWED in str(live.get("status"))}
-        self.undeleted |= set(filter(None, ids))
+        # By the child's name, because K-ORC 3 can have cleared its id during an outage.
+        refused = (live for live in deleting if _NOT_ALLOWED in str(live.get("status")))
+        makers = {f"{live['kind']} {live['metadata']['name']}" for live in refused}
+        self.undeleted |= {id_ for id_, row in self.keystone.rows.items() if row.maker in makers}
         return {login for login in logins if not any(id_ in login for id_ in self.undeleted)}
 
     async def _is_locked_out(self) -> bool:

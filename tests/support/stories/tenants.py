@@ -293,6 +293,14 @@ class Tenants(KeystoneStory):
                     roles = sorted(self.keystone.token_for(auth).roles)
                     assert roles == live["spec"].get("roles", roles), "it has other roles"
 
+    async def is_served_again(self, ref: OrderRef) -> None:
+        role = await self.world.find(self.part(ref.name.partition("-")[0], "role"))
+        holds_its_role = ref.kind == CREDENTIAL and role is not None and "deletionTimestamp" in role["metadata"]
+        if self._excuses(holds_its_role, left_out.DELETED_ROLE_REVOKED):
+            assert (await reported(self, ref))[0] == "NoRoleOnProject"
+        else:
+            await super().is_served_again(ref)
+
     async def _no_order_holds_its_predecessor(self) -> None:
         """A deletion that still waits needs a live order from before it, or the children that one has left."""
         metas = [live["metadata"] for ref in self.refs("one") if (live := await self.world.find(ref))]

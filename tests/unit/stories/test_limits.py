@@ -240,3 +240,14 @@ def test_groups_role_is_granted_although_a_restore_brings_back_its_former_owner(
         the order 'two-people' is placed; a minute passes
         """
     play_limit(left_out.RESTORED_CLAIM, Sharing, lines, fails_with="no order has taken the group's role over")
+
+
+@pytest.mark.xfail(
+    strict=True, raises=Limit, reason="A revocation is undone while a credential holds the deletion of its last role"
+)
+def test_undo_brings_back_a_credential_that_holds_the_deletion_of_its_role() -> None:
+    lines = """
+        the role is deleted; 10 s pass
+        a revocation and its undo are planned for the end; a minute passes
+        """
+    play_limit(left_out.DELETED_ROLE_REVOKED, Tenants, lines, fails_with="not Ready after the undo: NoRoleOnProject")
