@@ -34,7 +34,14 @@ from activities.kinds.mariadbdatabase.context import (
     request_deadline,
 )
 from activities.kinds.mariadbdatabase.revocation import End, confirm_end, fetched_user, own_users, remove_role
-from activities.kinds.mariadbdatabase.schema import LeavingSchema, drop_schema, find_schema, free_name, settle_claim
+from activities.kinds.mariadbdatabase.schema import (
+    LeavingSchema,
+    add_key,
+    drop_schema,
+    find_schema,
+    free_name,
+    settle_claim,
+)
 from activities.kinds.mariadbdatabase.unrevoked import Unrevoked
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
@@ -245,6 +252,8 @@ async def _remove_schema(
             await _free_name(ctx, guard, leaving)
         keeps_name = has_users_left or not is_confirmed
         await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT if keeps_name else leaving.fate)
+        if keeps_name and leaving.fate is Fate.UNKEYED and not removing.left:
+            await add_key(ctx, guard, leaving.claim_name)
     return removing
 
 

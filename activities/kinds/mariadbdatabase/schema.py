@@ -157,5 +157,16 @@ async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str,
     await claims.drop(ctx.management, namespace, labels, keep=(manifests.unrevoked_name(ctx.inputs.ref),))
 
 
+async def add_key(ctx: DatabaseContext, guard: WriteGuard, claim_name: str) -> None:
+    """Gives a key to the order's claim that outlasts its schema.
+
+    With a claim that has no key, the next order of this name would take any schema of that name for its own.
+    """
+    order = ctx.inputs.order
+    if await claims.holder_of(ctx.management, order.plane_namespace, claim_name) == ctx.inputs.ref.workflow_id:
+        await guard.check()
+        await claims.relabel(ctx.management, order.plane_namespace, claim_name, {manifests.SCHEMA_KEY: order.uid})
+
+
 def _details(ctx: DatabaseContext) -> dict[str, str]:
     return {**ctx.log, "schema": ctx.schema_name}

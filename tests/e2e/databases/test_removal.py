@@ -17,6 +17,7 @@ from tests.support.stack.databases import (
     CHANGED,
     CLIENT,
     DATABASES,
+    GENERATORS,
     Estate,
     Witness,
     estate,
@@ -86,6 +87,31 @@ async def test_without_the_client_certificate_teardown_leaves_the_role_and_logs_
         root = ground.bao
         await asyncio.to_thread(root.write_data, f"sys/leases/revoke-prefix/database/mariadb/creds/{order.role}", data={})  # noqa: E501  # fmt: skip
         await asyncio.to_thread(root.delete, f"database/mariadb/roles/{order.role}")
+
+
+async def test_claim_that_has_outlasted_its_schema_opens_no_foreign_schema(real_stack: Stage) -> None:
+    """The client certificate is lost after the drop, while the deletion still waits for a child."""
+    async with estate(real_stack) as ground:
+        order = await ground.database(unique("late"), policy="Delete").place()
+        await order.settles()
+        generator = (GENERATORS, f"{order.prefix}-credentials")
+        await ground.patch(*generator, {"metadata": {"finalizers": ["example.com/hold"]}})
+        await order.delete()
+        await until(order.claims, lambda claims: not claims)
+        await real_stack.delete("management", CERTIFICATES, ground.namespace, CLIENT)
+        await real_stack.delete("management", "secrets", ground.namespace, CLIENT)
+        await order.resync()
+        await ground.patch(*generator, {"metadata": {"finalizers": None}})
+        await order.gone()
+        assert len(await order.claims()) == 2, "the name is claimed again"
+
+        await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"CREATE DATABASE `{order.effective}`", ()))
+        await order.place()
+        ended = await order.reads("DatabaseReady", "DatabaseCollision", "DatabaseProvisioned")
+        assert "was not made for this order" in ended["message"]
+        await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"DROP DATABASE `{order.effective}`", ()))
+        await order.resync()
+        await order.is_ready()
 
 
 @pytest.mark.row("M26")

@@ -208,9 +208,10 @@ class Databases(Story):
         await self.mariadb_answers()
         await self.replica_is_back()
         self.engine.up = True
-        for name in sorted(
-            self._abandoned | self._unrevoked
-        ):  # only an order of the same name can remove what was left
+        # Only an order of the same name can remove what was left. The manual says to create it again.
+        for name in sorted(self._abandoned | self._unrevoked):
+            if (live := await self.find(name)) and "deletionTimestamp" in live["metadata"]:
+                await self.rests()
             await self.is_placed(name)
 
     async def holds(self) -> None:

@@ -123,6 +123,26 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
         what is missing is restored from the backup; a minute passes
         """,
     ),
+    "a schema that somebody made after a deletion had kept only its name": (
+        Databases,
+        V2_6,
+        """
+        the order 'one' is placed, and deleted a minute later; 10 s pass
+        the client certificate is lost for 3000 seconds
+        the order 'one' is placed; 10 minutes pass
+        somebody creates the schema
+        """,
+    ),
+    "an unrevoked order whose successor is deleted before it was served": (
+        Databases,
+        V3_PRE,
+        """
+        the order 'one' is placed, backed up a minute later, and deleted
+        the client certificate is lost for 3000 seconds; 10 s pass
+        the namespace is revoked; 10 minutes pass
+        the order 'one' is placed, and deleted a minute later; 10 s pass
+        """,
+    ),
     "a schema that somebody made": (
         Databases,
         V2_6,
