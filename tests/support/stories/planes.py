@@ -205,6 +205,7 @@ class EditedPlane(ServedPlane):
             "cloudCredentialsRef": {"cloudName": applied["cloud"]},
         }
         return {
+            "openStackRelease": "2025.2",
             "services": {"keystone": {"mode": "External", "external": external}},
             "korc": {"adminCredential": credential, "serviceRegistrations": {"allowedNamespaces": [self.tenant]}},
             "namespaceAssignments": [{"namespace": each, "allowedRoles": ["member"]} for each in self.namespaces],
