@@ -39,14 +39,14 @@ async def test_hour_of_waiting_adds_no_history_and_shows_the_cause(serve: Serve)
         assert world.count("admit") == admits
 
         look = await flow.settled()
-        assert 20 <= look.attempt <= 23
+        assert 11 <= look.attempt <= 13
         told = look.last_failure.message
         assert told.startswith(
             "NamespaceNotAssigned: No entry of spec.namespaceAssignments on ControlPlane openstack/cp"
         )
-        assert told.endswith("(next look in 180 s)")
+        assert told.endswith("(next look in 600 s)")
         next_look = look.next_attempt_schedule_time.ToDatetime() - look.last_attempt_complete_time.ToDatetime()
-        assert 175 < next_look.total_seconds() < 185
+        assert 595 < next_look.total_seconds() < 605
         assert (await flow.describe()).next_look_seconds == 180
 
 
