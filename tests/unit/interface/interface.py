@@ -44,17 +44,25 @@ def commands() -> Iterator[str]:
                 module = ".".join(file.relative_to(ROOT).with_suffix("").parts)
                 yield f"python -m {module.removesuffix('.__main__')}"
     for name, command in main.commands.items():
-        arguments = [each for each in command.params if each.param_type_name == "argument"]
         for form, example in FORMS.items():
             with suppress(click.UsageError):
                 if "argv" not in command.make_context(name, example.split()).params or not form:
                     yield f"c5c3-orders {name} {form}".strip()
-        for option in (each for each in command.params if each not in arguments):
-            yield from (f"c5c3-orders {name} {flag}" for flag in option.opts)
+    yield from _options("c5c3-orders", main)
     (steps,) = (each for each in parser()._actions if isinstance(each, argparse._SubParsersAction))
     for name, step in steps.choices.items():
         for action in step._actions:
             yield from (f"python -m deploy.openbao {name} {flag}" for flag in action.option_strings or [action.dest])
+
+
+def _options(words: str, command: click.Command) -> Iterator[str]:
+    """Every option of the command and of its subcommands."""
+    for option in command.params:
+        if isinstance(option, click.Option):
+            yield from (f"{words} {flag}" for flag in (*option.opts, *option.secondary_opts))
+    if isinstance(command, click.Group):
+        for name, subcommand in command.commands.items():
+            yield from _options(f"{words} {name}", subcommand)
 
 
 def settings() -> Iterator[str]:
