@@ -1,4 +1,4 @@
-"""The tests. A folder's name says what its tests need; docs/testing.md says when to run which."""
+"""The tests. They are in folders by what they need. docs/testing.md explains when to run which."""
 
 import gc
 import os
