@@ -85,7 +85,7 @@ async def start(patch: pytest.MonkeyPatch) -> Stack:
     assert CONFINED in os.environ, "only `make test-pods` may start the node"
     for module in (pki, keystone):
         patch.setattr(module, "LOCAL_NAMES", (*LOCAL_NAMES, ADDRESS))
-    patch.setattr(keystone, "auth_url", lambda _: f"https://{ADDRESS}:{PORTS['keystone']}/v3")
+    patch.setattr(keystone, "auth_url", lambda *_: f"https://{ADDRESS}:{PORTS['keystone']}/v3")
     # The chart installs the CRD of ControlPlane, and the optional operators are not running.
     patch.setattr(crds, "SOURCES", tuple(source for source in crds.SOURCES if programs.KORC in source))
     patch.setattr(crds, "OURS", tuple(folder for folder in crds.OURS if folder.name != "upstream"))
