@@ -12,7 +12,15 @@ import pytest
 from deploy.local import kube
 from tests.support.stack.services import KORC, account, catalog
 from tests.support.stack.stage import Stage, unique, until
-from tests.support.upgrades.installing import CHECKOUT, EARLIER, RELEASE_0_2, RELEASE_0_3, install, installed
+from tests.support.upgrades.installing import (
+    CHECKOUT,
+    EARLIER,
+    RELEASE_0_2,
+    RELEASE_0_3,
+    RELEASE_0_4,
+    install,
+    installed,
+)
 from tests.support.upgrades.new_fields import new_fields
 from tests.support.upgrades.proof import installation
 from tests.support.upgrades.round_trip import upgrade_and_roll_back
@@ -20,8 +28,9 @@ from tests.support.upgrades.round_trip import upgrade_and_roll_back
 pytestmark = pytest.mark.timeout(1800)
 
 
-async def test_orders_are_served_unchanged_after_an_upgrade_from_0_3_and_a_rollback(real_stack, tmp_path):
-    await upgrade_and_roll_back(real_stack, RELEASE_0_3, tmp_path)
+@pytest.mark.parametrize("commit", [RELEASE_0_3, RELEASE_0_4])
+async def test_orders_are_served_unchanged_after_an_upgrade_and_a_rollback(real_stack, tmp_path, commit):
+    await upgrade_and_roll_back(real_stack, commit, tmp_path)
 
 
 async def test_orders_survive_an_upgrade_from_0_2_and_a_rollback_that_drops_their_new_fields(real_stack, tmp_path):

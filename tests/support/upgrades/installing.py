@@ -20,8 +20,9 @@ from deploy.local.parts.crds import load
 from tests.support import releases
 from tests.support.stack.stage import PLANES, Object, Stage
 
-PREVIOUS = "93f78cae"
+PREVIOUS = "e51107b6"
 """A rollback to this release is supported."""
+RELEASE_0_4 = "93f78cae"
 RELEASE_0_3 = "3d252e16"
 RELEASE_0_2 = "968f8e4e"
 EARLIER = ("f554969", "cd71183", "bfe1838")
