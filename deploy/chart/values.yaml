@@ -36,9 +36,13 @@ rbac:
 peopleRoles:
   create: true
 
-# The CRDs and admission policy of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
+# The CRDs and admission policies of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
 crds:
   install: true
+
+# Deny the removal of the finalizer from a deleted order that is not paused. By default, Kubernetes only prints a warning. Without its
+# finalizer, an order is not torn down, so its credentials stay valid.
+protectFinalizers: false
 
 planes:
   # The namespaces whose ControlPlanes are served: External ones, and those without a Keystone (docs/how-to/planes.md). With any, the
@@ -46,8 +50,8 @@ planes:
   serve: []
   # OpenBao's address, https://openbao.shared-services.svc:8200. With it, served planes get their secret stores.
   openBaoURL: ""
-  # Whether an admission policy refuses the deletion of these namespaces while orders have users, projects or services there. The
-  # deletion would remove all of those from Keystone.
+  # Deny the deletion of these namespaces, and of the CRDs of orders and their children, while orders have resources there. Either
+  # deletion would destroy the resources of all tenants.
   protectNamespaces: true
 
 # Whether KeystoneUsers' passwords, application credentials and vhosts' logins are copied to OpenBao before they are delivered. Without the

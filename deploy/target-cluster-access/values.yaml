@@ -31,6 +31,10 @@ commonLabels: {}
 peopleRoles:
   create: true
 
-# The CRDs of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
+# The CRDs and admission policy of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
 crds:
   install: true
+
+# Deny the removal of the finalizer from a deleted order that is not paused. By default, Kubernetes only prints a warning. Without its
+# finalizer, an order is not torn down, so its credentials stay valid.
+protectFinalizers: false

@@ -32,6 +32,12 @@ helm.sh/chart: {{ include "c5c3.labelValue" (printf "%s-%s" .Chart.Name .Chart.V
 {{- mergeOverwrite dict (.root.Values.commonLabels | default dict) (.more | default dict) $selector | toYaml }}
 {{- end }}
 
+{{- /* The annotations of an object that outlives the release. Argo CD ignores Helm's annotation when it prunes. */}}
+{{- define "c5c3.keep" -}}
+helm.sh/resource-policy: keep
+argocd.argoproj.io/sync-options: Prune=false,Delete=false
+{{- end }}
+
 {{- /* Ends the rendering for a missing file. Definitions and rights are links to other folders of the repository. */}}
 {{- define "c5c3.missing" -}}
 {{- fail (printf "the chart has no %s, probably because its symbolic links were dropped, as Flux's Git sources do. Install the packaged chart that `make dist` or `helm package deploy/chart` builds in a checkout (docs/how-to/install-from-git.md)." .) }}

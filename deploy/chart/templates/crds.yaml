@@ -1,4 +1,4 @@
-{{- /* The kinds of orders and their admission policy, a part of their rules. They are templates, because Helm never upgrades the files in crds/. */}}
+{{- /* The kinds of orders and their admission policies. They are templates, because Helm never upgrades the files in crds/. */}}
 {{- /* The folder upstream has ControlPlane, which belongs to CobaltCore unless planes are served. */}}
 {{- if .Values.crds.install }}
 {{- $root := . }}
@@ -6,7 +6,7 @@
 {{- range $root.Files.Get $path | splitList "\n---\n" }}
 {{- $one := fromYaml . }}
 {{- $_ := set $one.metadata "labels" (include "c5c3.labels" $root | fromYaml) }}
-{{- $_ := set $one.metadata "annotations" (dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false") }}
+{{- $_ := set $one.metadata "annotations" (include "c5c3.keep" $root | fromYaml) }}
 ---
 {{ toYaml $one }}
 {{- end }}

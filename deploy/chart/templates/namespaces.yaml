@@ -4,7 +4,7 @@
 {{- range initial $parts }}
 {{- $one := fromYaml . }}
 {{- $_ := set $one.metadata "labels" (include "c5c3.labels" $ | fromYaml) }}
-{{- $_ := set $one.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
+{{- $_ := set $one.metadata "annotations" (include "c5c3.keep" $ | fromYaml) }}
 ---
 {{ toYaml $one }}
 {{- end }}

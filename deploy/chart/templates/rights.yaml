@@ -16,7 +16,7 @@
 {{- if eq $one.kind "Namespace" }}
 {{- $wanted = and $.Values.clustersNamespace.create (eq $meta.name "c5c3-clusters") }}
 {{- $_ := set $meta "name" (index $namespaces $meta.name) }}
-{{- $_ := set $meta "annotations" (dict "helm.sh/resource-policy" "keep") }}
+{{- $_ := set $meta "annotations" (include "c5c3.keep" $ | fromYaml) }}
 {{- else if eq $meta.name "c5c3-orders-stores" }}
 {{- $wanted = and $wanted $.Values.planes.openBaoURL }}
 {{- else if eq $one.kind "ServiceAccount" }}

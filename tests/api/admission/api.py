@@ -29,6 +29,7 @@ FIELD_MANAGER = "c5c3-stack"
 class Answer:
     code: int
     body: Object
+    warnings: str = ""
 
     @property
     def ok(self) -> bool:
@@ -97,7 +98,7 @@ class Api:
             try:
                 connection.request(method, target, payload, headers)
                 response = connection.getresponse()
-                return Answer(response.status, json.loads(response.read() or b"{}"))
+                return Answer(response.status, json.loads(response.read() or b"{}"), response.getheader("Warning", ""))
             except (OSError, http.client.HTTPException):
                 # The server closed an idle connection. Retry once.
                 self.close()

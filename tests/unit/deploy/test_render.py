@@ -332,7 +332,6 @@ def test_target_cluster_chart_renders_what_the_local_stack_applies(helm: Helm) -
     rendered = named(helm.render(ACCESS, {"everyNamespace": True, "tokenSecret": {"create": False}}))
     applied = named([one for file in operator.manifests("target") for one in yaml.safe_load_all(file.read_text())])
     applied.pop(("Namespace", "c5c3-system"))
-    applied = {key: one for key, one in applied.items() if "Policy" not in key[0]}
     assert {key: bare(one) for key, one in rendered.items()} == {key: bare(one) for key, one in applied.items()}
 
 
@@ -349,8 +348,21 @@ def test_crds_namespaces_and_admission_policies_are_marked_to_survive_a_helm_uni
         assert len(kept) >= 4
         for one in kept:
             assert one["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
-            if one["kind"] == "CustomResourceDefinition":
-                assert "Prune=false" in one["metadata"]["annotations"]["argocd.argoproj.io/sync-options"]
+
+
+def test_argo_cd_does_not_prune_any_object_that_helm_keeps(helm: Helm) -> None:
+    for rendered in (helm.render(PRODUCT, SETS["planes"]), helm.render(ACCESS, SOME)):
+        annotations = [one["metadata"].get("annotations", {}) for one in rendered]
+        kept = [each for each in annotations if each.get("helm.sh/resource-policy") == "keep"]
+        assert {each.get("argocd.argoproj.io/sync-options") for each in kept} == {"Prune=false,Delete=false"}
+
+
+@pytest.mark.parametrize(("chart", "values"), [(PRODUCT, NEEDED), (ACCESS, SOME)])
+def test_protect_finalizers_adds_only_a_denying_binding_that_a_rollback_removes(helm: Helm, chart, values) -> None:
+    default = helm.render(chart, values)
+    (binding,) = [one for one in helm.render(chart, {**values, "protectFinalizers": True}) if one not in default]
+    assert binding["spec"] == {"policyName": "finalizers.c5c3.io", "validationActions": ["Deny"]}
+    assert "annotations" not in binding["metadata"]
 
 
 def test_rights_on_a_target_cluster_are_bound_where_orders_are_served(helm: Helm) -> None:

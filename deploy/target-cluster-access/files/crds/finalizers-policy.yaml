@@ -1,0 +1,1 @@
+../../../crds/finalizers-policy.yaml
