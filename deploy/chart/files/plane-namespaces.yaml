@@ -1,5 +1,6 @@
-# Deleting a plane's namespace deletes K-ORC's objects there, and with them the tenants' users and projects in Keystone. Each of those
-# has a claim. The policy is evaluated once for each claim in the namespace, and not at all without one.
+# Deleting a ControlPlane's namespace deletes K-ORC's objects there, and with them the tenants' users and projects in Keystone. Deleting
+# the CRD of an order or of a child does the same for all objects of that kind. Each user, project, service and database has a claim,
+# which is a Lease in the ControlPlane's namespace. The policy is evaluated once for each Lease there.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -18,13 +19,54 @@ spec:
         resources: [namespaces]
         operations: [DELETE]
         scope: "*"
+      # A binding's namespaceSelector does not apply to CRDs, so every binding protects them.
+      - apiGroups: [apiextensions.k8s.io]
+        apiVersions: [v1]
+        resources: [customresourcedefinitions]
+        resourceNames:
+          - credentialrotations.c5c3.io
+          - keystoneapplicationcredentials.c5c3.io
+          - keystonecatalogentries.c5c3.io
+          - keystoneprojects.c5c3.io
+          - keystoneroleassignments.c5c3.io
+          - keystoneservices.c5c3.io
+          - keystoneusers.c5c3.io
+          - mariadbdatabases.c5c3.io
+          - rabbitmqvhosts.c5c3.io
+          - applicationcredentials.openstack.k-orc.cloud
+          - domains.openstack.k-orc.cloud
+          - endpoints.openstack.k-orc.cloud
+          - groups.openstack.k-orc.cloud
+          - projects.openstack.k-orc.cloud
+          - regions.openstack.k-orc.cloud
+          - roleassignments.openstack.k-orc.cloud
+          - roles.openstack.k-orc.cloud
+          - services.openstack.k-orc.cloud
+          - users.openstack.k-orc.cloud
+          - databases.k8s.mariadb.com
+        operations: [DELETE]
+        scope: "*"
+  variables:
+    - name: claimsInKeystone
+      expression: "'c5c3.io/claims' in params.metadata.?labels.orValue({})"
+    # The claim of a retained schema loses this label when its order is deleted.
+    - name: claimsDatabase
+      expression: "'c5c3.io/mariadbdatabase-name' in params.metadata.?labels.orValue({})"
+    - name: group
+      expression: "request.kind.kind == 'Namespace' ? '' : oldObject.spec.group"
+    - name: destroys
+      expression: >-
+        (variables.claimsInKeystone && variables.group != 'k8s.mariadb.com') ||
+        (variables.claimsDatabase && variables.group in ['c5c3.io', 'k8s.mariadb.com'])
   validations:
-    # A namespace that is terminating already cannot be saved.
-    - expression: has(oldObject.metadata.deletionTimestamp)
+    # An object that is already terminating cannot be saved.
+    - expression: "!variables.destroys || has(oldObject.metadata.deletionTimestamp)"
       reason: Forbidden
       messageExpression: >-
-        'deleting namespace ' + oldObject.metadata.name + ' would delete the users, projects and services of its orders in Keystone, such as those of ' +
-        params.spec.?holderIdentity.orValue('the holder of Lease ' + params.metadata.name) +
+        (variables.group == '' ?
+        'deleting namespace ' + oldObject.metadata.name + ' would delete the users, projects and services of its orders in Keystone' :
+        'deleting the CRD ' + oldObject.metadata.name + ' would delete all objects of that kind, which can destroy the resources of orders') +
+        ', such as those of ' + params.spec.?holderIdentity.orValue('the holder of Lease ' + params.metadata.name) +
         '. Delete the orders of its ControlPlane first. To turn this protection off, delete this binding, or set the chart value planes.protectNamespaces to false'
 ---
 # This binding matches no namespace, and stays with the policy when the others go. An API server stops watching Leases for good once no
@@ -54,9 +96,7 @@ spec:
   validationActions: [Deny]
   paramRef:
     namespace: my-cloud
-    selector:
-      matchExpressions:
-        - {key: c5c3.io/claims, operator: Exists}
+    selector: {}
     parameterNotFoundAction: Allow
   matchResources:
     matchPolicy: Equivalent

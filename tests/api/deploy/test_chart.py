@@ -19,6 +19,12 @@ from tests.support.waiting import until
 from workflows.reconcile.naming import CLAIMS
 
 pytestmark = pytest.mark.timeout(2400)
+CRDS = [
+    "mariadbdatabases.c5c3.io",
+    "users.openstack.k-orc.cloud",
+    "databases.k8s.mariadb.com",
+    "certificates.cert-manager.io",
+]
 
 
 async def test_rendered_admission_policies_equal_the_stored_ones_so_helm_sees_no_conflict(
@@ -33,7 +39,7 @@ async def test_rendered_admission_policies_equal_the_stored_ones_so_helm_sees_no
         assert stored["spec"] == one["spec"]
 
 
-async def test_a_served_planes_namespace_cannot_be_deleted_while_it_has_claims(helm: Helm, api_stack: Stack) -> None:
+async def test_served_namespace_and_crds_cannot_be_deleted_while_there_are_claims(helm: Helm, api_stack: Stack) -> None:
     served, empty, unserved = (f"{stem}-{uuid.uuid4().hex[:6]}" for stem in ("served", "empty", "unserved"))
 
     def policies(**planes: object) -> list[dict]:
@@ -45,12 +51,16 @@ async def test_a_served_planes_namespace_cannot_be_deleted_while_it_has_claims(h
         spec = {"holderIdentity": "KeystoneUser:books/owner"}
         return {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}
 
-    async def refusal(namespace: str) -> str:
+    async def refusal(name: str, collection: str = "/api/v1/namespaces") -> str:
         try:
-            await kube.call(api_stack, "management", "DELETE", f"/api/v1/namespaces/{namespace}?dryRun=All")
+            await kube.call(api_stack, "management", "DELETE", f"{collection}/{name}?dryRun=All")
         except ApiError as error:
             return str(error)
         return ""
+
+    async def protected() -> list[str]:
+        crds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+        return [name for name in CRDS if f"deleting the CRD {name} would" in await refusal(name, crds)]
 
     assert policies(protectNamespaces=False) == []
     objects = [
@@ -62,6 +72,7 @@ async def test_a_served_planes_namespace_cannot_be_deleted_while_it_has_claims(h
         await until(lambda: refusal(served))
         assert "such as those of KeystoneUser:books/owner" in await refusal(served)
         assert [await refusal(empty), await refusal(unserved)] == ["", ""]
+        assert await protected() == CRDS[:2]
 
         await kube.call(api_stack, "management", "DELETE", f"/apis/coordination.k8s.io/v1/namespaces/{served}/leases")
 
@@ -69,6 +80,11 @@ async def test_a_served_planes_namespace_cannot_be_deleted_while_it_has_claims(h
             return not await refusal(served)
 
         await until(is_admitted)
+        assert await protected() == []
+
+        await kube.apply(api_stack, "management", [lease(served, "schema", {"c5c3.io/mariadbdatabase-name": "db"})])
+        await until(protected)
+        assert (await protected(), await refusal(served)) == ([CRDS[0], CRDS[2]], "")
     finally:
         for one in policies():  # as `helm uninstall` does
             if "helm.sh/resource-policy" not in one["metadata"].get("annotations", {}):

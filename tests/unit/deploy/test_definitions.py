@@ -13,6 +13,8 @@ from activities.clients.kube.cluster import Object
 from deploy.local.parts.crds import load
 from tests.support.admission.corpus import Case, all_cases
 from tests.support.admission.definitions import DEPLOY, definitions
+from workflows.api.kinds import DATABASE, KORC_GROUP
+from workflows.registry import REGISTRY
 
 DEFINITIONS = {d["metadata"]["name"]: d for d in definitions()}
 RIGHTS = [DEPLOY / "rbac" / f"{cluster}.yaml" for cluster in ("management", "target")]
@@ -155,3 +157,11 @@ def test_every_binding_refers_to_a_role_and_an_account_in_the_same_file(file: Pa
 def test_no_manifest_contains_a_local_path() -> None:
     for file in DEPLOY.rglob("*.yaml"):
         assert not re.search(r"/(work|root|home|tmp)/", file.read_text()), file
+
+
+def test_crds_of_all_orders_and_of_their_korc_children_are_protected_from_deletion() -> None:
+    policy, *_ = load(DEPLOY / "chart" / "files" / "plane-namespaces.yaml")
+    _, rule = policy["spec"]["matchConstraints"]["resourceRules"]
+    children = {each.resource for kind in REGISTRY for each in kind.children if each.resource.group == KORC_GROUP}
+    kinds = {*REGISTRY.resources.values(), *children, DATABASE}
+    assert set(rule["resourceNames"]) == {f"{kind.plural}.{kind.group}" for kind in kinds}
