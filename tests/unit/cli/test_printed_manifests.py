@@ -236,3 +236,9 @@ def test_wrong_option_of_a_service_prints_its_cause_and_no_order(words, cause):
     assert (result.exit_code, result.stdout) == (2, "")
     assert cause in result.stderr
     assert "hunter2" not in result.stderr
+
+
+def test_argo_cd_prunes_a_teams_user_and_project_last_but_not_its_roles():
+    objects, _ = printed(f"{TEAM} --group people")
+    last = {name for name, body in objects.items() if "PruneLast=true" in str(body["metadata"].get("annotations"))}
+    assert last == {"KeystoneProject/books", "KeystoneUser/books-owner"}

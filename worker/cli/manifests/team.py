@@ -14,6 +14,9 @@ from workflows.api import kinds
 from workflows.api.kinds import Kind
 from workflows.reconcile.naming import LABEL_LIMIT
 
+_PRUNE_LAST = {"argocd.argoproj.io/sync-options": "PruneLast=true"}
+"""Makes Argo CD apply a commit before it prunes this order, so that a rename fails before it deletes anything."""
+
 
 def manifests(
     *,
@@ -53,6 +56,9 @@ def orders_of(
     user = f"{name}-owner"
     as_user = {"userRef": {"name": user}, "projectRef": {"name": name}}
     orders = [order(kinds.KEYSTONE_PROJECT, name, project), order(kinds.KEYSTONE_USER, user, {})]
+    # Roles are pruned first, because a renamed role assignment is a duplicate until the old one is gone.
+    for referenced in orders:
+        referenced["metadata"]["annotations"] = dict(_PRUNE_LAST)
     for role in roles:
         orders.append(order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _joined(user, role), {**as_user, "role": role}))
     orders.append(order(kinds.KEYSTONE_APPLICATION_CREDENTIAL, name, {**as_user, "secret": {"cloudName": name}}))
