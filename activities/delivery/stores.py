@@ -1,7 +1,7 @@
 """Reads the plane's secret store, keeps it usable, and determines whether pushed data can still be deleted.
 
-The store is read from the API server, because a PushSecret's message is unreliable. It also ends in "not found" if the
-store only lacks its client certificate, and it remains after a store is restored.
+The store and its credentials are read from the API server, because a PushSecret's message is unreliable. Its wording
+differs between versions of External Secrets, and it remains after a store is restored.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from datetime import timedelta
 
 from activities.clients.errors import Conflict, NotServed
 from activities.clients.kube import namespaces
-from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.cluster import Cluster, Object
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
@@ -21,7 +21,7 @@ from workflows.api.meta import find, is_true
 from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
 from workflows.children.removal import Removing
 from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES, STORE_GRACE, overdue_pushes
-from workflows.delivery.store import describe_deleted, describe_recheck, release
+from workflows.delivery.store import credentials_of, describe_deleted, describe_recheck, release
 from workflows.reconcile import settings
 from workflows.reconcile.observed import Seen, child_of, reference
 
@@ -159,12 +159,20 @@ async def is_stranded(cluster: Cluster, push: Child, *, last: bool = False) -> b
         kind = STORE_KINDS.get(ref.get("kind") or SECRET_STORE.kind)
         if kind is None or not ref.get("name"):
             return False  # only External Secrets can resolve this reference
-        if await cluster.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]) is not None:
-            # The store exists, but its missing credentials cannot be re-created in a terminating namespace.
-            ready = find(push.status.conditions, "Ready")
-            lacks_credentials = ready is not None and ready.status != "True" and "not found" in ready.message
-            return (last or lacks_credentials) and await _terminating(cluster, namespace)
+        if store := await cluster.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]):
+            if not await _terminating(cluster, namespace):
+                return False
+            # Missing credentials cannot be recreated in a terminating namespace.
+            return last or await _lacks_credentials(cluster, store, namespace)
     return True
+
+
+async def _lacks_credentials(cluster: Cluster, store: Object, namespace: str) -> bool:
+    """True if the store needs a Secret or ServiceAccount in this namespace that does not exist."""
+    for kind, name in credentials_of(store, namespace):
+        if await cluster.get(kind, namespace, name) is None:
+            return True
+    return False
 
 
 async def _terminating(cluster: Cluster, namespace: str) -> bool:

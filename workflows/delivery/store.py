@@ -7,10 +7,14 @@ The delivery restores `Delete` once the store is gone, and a removal does so bef
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Any
+
 from workflows.api.child import Child
+from workflows.api.kinds import SECRET, SERVICE_ACCOUNT, Kind
 from workflows.children.state import ChildState, Phase
 from workflows.reconcile.decision import Write, patch
-from workflows.reconcile.observed import reference_to
+from workflows.reconcile.observed import Body, reference_to
 
 RELEASED = "c5c3.io/released-store"
 """Annotation of a PushSecret whose policy the order has changed to `None` at some time."""
@@ -70,3 +74,27 @@ def describe_recheck(store: Child) -> str:
 def _kubectl(verb: str, store: Child) -> str:
     namespace = f" -n {store.metadata.namespace}" if store.metadata.namespace else ""
     return f"kubectl{namespace} {verb} {store.kind.kind.lower()} {store.metadata.name}"
+
+
+def credentials_of(store: Body, namespace: str) -> list[tuple[Kind, str]]:
+    """Returns the Secrets and ServiceAccounts that a store reads for a PushSecret in this namespace."""
+    needed = []
+    for field, reference in _mappings((store.get("spec") or {}).get("provider")):
+        # Only a ClusterSecretStore can name another namespace.
+        if not reference.get("name") or (reference.get("namespace") or namespace) != namespace:
+            continue
+        if field == "serviceAccountRef":
+            needed.append((SERVICE_ACCOUNT, reference["name"]))
+        elif field.lower().endswith("secretref") or reference.get("type") == SECRET.kind:  # the latter is `caProvider`
+            needed.append((SECRET, reference["name"]))
+    return list(dict.fromkeys(needed))
+
+
+def _mappings(value: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yields each nested mapping, with the name of its field."""
+    if not isinstance(value, dict):
+        return
+    for field, nested in value.items():
+        if isinstance(nested, dict):
+            yield field, nested
+            yield from _mappings(nested)

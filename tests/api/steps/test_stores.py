@@ -11,7 +11,9 @@ from tests.support.hooks import Call, Meddled
 from tests.support.services import Registered
 from tests.support.world import NAMESPACE, World
 from workflows.api.child import Child
-from workflows.api.kinds import PUSH_SECRET, SECRET_STORE
+from workflows.api.kinds import PUSH_SECRET, SECRET, SECRET_STORE, SERVICE_ACCOUNT
+from workflows.api.tenant_store import tenant_store
+from workflows.delivery.store import credentials_of
 
 STORE = "openbao-tenant-store"
 NO_CERTIFICATE = 'could not get secrets client for store x: cannot get Kubernetes secret "tls": secrets "tls" not found'
@@ -72,12 +74,28 @@ async def test_store_without_login_data_counts_as_gone_in_a_terminating_namespac
     }
     await world.admin.create(PUSH_SECRET, held)
     await registered.store(ready=False, namespace=namespace)
-    keep = {"metadata": {"finalizers": ["example.org/held"]}}  # like a store that is still in use
-    await world.admin.patch(SECRET_STORE, namespace, STORE, keep)
+    keep = {"finalizers": ["example.org/held"]}  # like objects that are still in use
+    vault = {"tls": {"certSecretRef": {"name": "tls", "key": "tls.crt"}}}
+    await world.admin.patch(SECRET_STORE, namespace, STORE, {"metadata": keep, "spec": {"provider": {"vault": vault}}})
     assert not await stores.is_stranded(management, push(namespace))
+
+    await world.admin.create(SECRET, {"metadata": {"name": "tls", "namespace": namespace, **keep}})
     await world.admin._request("DELETE", NAMESPACE, None, namespace)
-    assert await stores.is_stranded(management, push(namespace))
-    assert not await stores.is_stranded(management, push(namespace, "Vault is sealed"))
+    assert not await stores.is_stranded(management, push(namespace)), "the message is outdated"
     assert await stores.is_stranded(management, push(namespace, "Vault is sealed"), last=True)
+
+    certificate = await world.admin.patch(SECRET, namespace, "tls", {"metadata": {"finalizers": None}})
+    await world.admin.delete(SECRET, namespace, "tls", certificate["metadata"]["uid"])
+    assert await stores.is_stranded(management, push(namespace, "could not get secrets client"))
     for kind, name in ((SECRET_STORE, STORE), (PUSH_SECRET, "held")):
         await world.admin.patch(kind, namespace, name, {"metadata": {"finalizers": None}})
+
+
+def test_credentials_of_a_store_are_its_secrets_and_service_account_in_the_namespace() -> None:
+    *_, store = tenant_store("shop", "https://bao.example.com")
+    assert set(credentials_of(store, "shop")) == {
+        (SECRET, "eso-tenant-client-tls"),
+        (SERVICE_ACCOUNT, "eso-tenant-auth"),
+    }
+    auth = {"tokenSecretRef": {"name": "token", "namespace": "vault"}, "appRole": {"secretRef": {"name": "role"}}}
+    assert credentials_of({"spec": {"provider": {"vault": {"auth": auth}}}}, "shop") == [(SECRET, "role")]

@@ -23,6 +23,8 @@ from tests.support.fakes.conditions import condition, now
 from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET, Kind
 
 FINALIZER = "pushsecret.externalsecrets.io/finalizer"
+FETCH_FINALIZER = "externalsecrets.external-secrets.io/externalsecret-cleanup"
+"""External Secrets 2 puts it on each ExternalSecret."""
 STORE_FINALIZER = "secretstore.externalsecrets.io/finalizer"
 _LONGEST_PAUSE = 420.0
 
@@ -221,7 +223,9 @@ class FakeExternalSecrets:
             await self._answer_push(live)
 
     async def _answer_fetch(self, live: Object) -> None:
-        if live["metadata"].get("deletionTimestamp") or live["spec"].keys().isdisjoint(("data", "dataFrom")):
+        is_deleted = "deletionTimestamp" in live["metadata"]
+        live = await self._hold(EXTERNAL_SECRET, live, FETCH_FINALIZER, held=not is_deleted)
+        if is_deleted or live["spec"].keys().isdisjoint(("data", "dataFrom")):
             return
         there = await self.cluster.get(SECRET, self.namespace, live["spec"]["target"]["name"])
         synced = (live.get("status") or {}).get("syncedResourceVersion")
