@@ -35,6 +35,7 @@ from watcher.informer.registrations import Registrations
 from watcher.informer.stream import Pace, Stream
 from watcher.metrics import GaugeValues
 from watcher.queue.checkpoint import Checkpoint
+from watcher.queue.lingering import signal_blocked
 from watcher.queue.lockouts import LockoutListener
 from watcher.queue.probes import Probes
 from watcher.queue.recovery import Recovery
@@ -94,6 +95,7 @@ class Engine:
             group.create_task(self.queue.run())
             group.create_task(self._recovery.run())
             group.create_task(self._stuck.run())
+            group.create_task(signal_blocked(self.index, self.queue.enqueue))
             group.create_task(Probes(self.index, self._clusters, self.queue.enqueue).run())
             group.create_task(remember_named_secrets(self.index, lambda: self.streams))
             registrations = Registrations(self._engage)

@@ -14,9 +14,9 @@ from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.clients.errors import ClusterError, Conflict, OpenBaoError
+from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
-from activities.clients.kube.namespaces import Namespaces
 from activities.orders.cluster_names import AnotherName, ClusterNames
 from activities.orders.lockouts import LockoutReader
 from activities.orders.parsing import parse_order, with_lifted_pause, with_plane_pause, with_rotation
@@ -52,7 +52,7 @@ class Orders:
         self._lockouts = LockoutReader(clusters, self._cluster_names)
         self._runner = runner
         self._kinds = runner.registry
-        self._namespaces = Namespaces()
+        self._namespaces = namespaces.Namespaces()
 
     @activity.defn(name="admit")
     async def admit(self, ref: OrderRef) -> Admitted:
@@ -110,8 +110,11 @@ class Orders:
             try:
                 live = await home.patch(self._kinds[ref.kind].resource, ref.namespace, ref.name, body, sub="status")
             except ClusterError as error:
-                if isinstance(error, Conflict) or error.absent:
+                if isinstance(error, Conflict):
                     return False
+                if error.absent:
+                    # An order in a force-deleted namespace has not changed, and another attempt would fail too.
+                    return await _has_outlived_namespace(home, self._kinds[ref.kind], ref)
                 raise
             _log.info("status written", extra={"order": ref.workflow_id, "says": _summary(live.get("status") or {})})
             return True
@@ -134,6 +137,10 @@ class Orders:
             except ClusterError as error:
                 if not error.absent:
                     raise
+                if await _has_outlived_namespace(home, kind, inputs.ref):
+                    text = "teardown finished, but the finalizer remains because the namespace was force-deleted"
+                    _log.warning(text, extra={"order": inputs.ref.workflow_id})
+                return
             _log.info("finalizer released", extra={"order": inputs.ref.workflow_id})
 
     @activity.defn(name="settle")
@@ -338,6 +345,13 @@ class Orders:
         if ref.kind == CONTROL_PLANE.kind:
             return plane_for(raw, ref.namespace, ref.cluster)
         return await plane_of_tenant(management, self._kinds, raw, ref.namespace, ref.cluster)
+
+
+async def _has_outlived_namespace(home: Cluster, kind: OrderKind, ref: OrderRef) -> bool:
+    """True if the order still exists although its namespace is gone."""
+    if not await namespaces.is_gone(home, ref.namespace):
+        return False
+    return await home.get(kind.resource, ref.namespace, ref.name) is not None
 
 
 def _is_as_before(admitted: Admitted, wait: Wait, expected: State) -> bool:

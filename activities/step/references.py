@@ -8,17 +8,22 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError, NotServed, error_context
+from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Object
 from activities.step.context import StepContext
 from workflows.api.kinds import Kind
 from workflows.api.meta import Meta
 from workflows.declaration.kind import Registry
-from workflows.declaration.references import Reference, name_at
+from workflows.declaration.references import LINGERING, Reference, name_at
 from workflows.reconcile import gates
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
 _NAME = re.compile("[a-z0-9][a-z0-9.-]*")
+_UNDO = (
+    "If this deletion was a mistake, you can undo it: pause this order, check that those orders still exist, remove its"
+    " finalizer, and apply it again (docs/how-to/deletions.md)."
+)
 
 
 async def targets(ctx: StepContext) -> dict[str, list[Object]]:
@@ -51,7 +56,7 @@ async def _hold(ctx: StepContext, registry: Registry, reference: Reference) -> V
     holders = []
     for source in await referring(ctx, reference.source, key):
         meta = Meta.model_validate(source["metadata"])
-        if meta.uid != order.uid and not await _waits_for_next_target(ctx, registry, reference, meta):
+        if meta.uid != order.uid and await _blocks(ctx, registry, reference, meta):
             holders.append(meta)
     if not holders:
         return None
@@ -67,35 +72,58 @@ async def _hold(ctx: StepContext, registry: Registry, reference: Reference) -> V
     return _held_by(ctx, reference, leaving).model_copy(update={"until": max(ends.values())})
 
 
-async def _waits_for_next_target(ctx: StepContext, registry: Registry, reference: Reference, source: Meta) -> bool:
-    """True if the source was created during this order's deletion, as by a GitOps tool, and has made nothing."""
-    order = ctx.inputs.order
-    if order.deleted is None or source.creation_timestamp is None or source.creation_timestamp < order.deleted:
+async def _blocks(ctx: StepContext, registry: Registry, reference: Reference, source: Meta) -> bool:
+    """True if this source blocks the order's deletion.
+
+    Two sorts of source would block it forever, so they do so only while they have children: one that a GitOps tool has
+    created during the deletion, and one that cannot lose its finalizer because its namespace is gone.
+    """
+    if _is_newer_than_deletion(ctx, source) or await _has_lost_namespace(ctx, source):
+        return await _has_children(ctx, registry, reference, source)
+    return True
+
+
+def _is_newer_than_deletion(ctx: StepContext, source: Meta) -> bool:
+    deleted = ctx.inputs.order.deleted
+    if deleted is None or source.creation_timestamp is None:
         return False
+    return source.creation_timestamp >= deleted
+
+
+async def _has_lost_namespace(ctx: StepContext, source: Meta) -> bool:
+    """True if the source is deleted and its namespace is gone. A normal teardown ends before this costs a request."""
+    if source.deletion_timestamp is None or datetime.now(UTC) - source.deletion_timestamp < LINGERING:
+        return False
+    return await namespaces.is_gone(ctx.home, ctx.inputs.ref.namespace)
+
+
+async def _has_children(ctx: StepContext, registry: Registry, reference: Reference, source: Meta) -> bool:
+    """True if the source has, or may have, children that use this order."""
     if reference.child is None:
-        return False  # nothing would show what the source has made
+        return True  # nothing would show what the source has made
     # The status would not show a child that K-ORC is still at work on, or that an earlier order of the name has left.
     ref = ctx.inputs.ref.model_copy(update={"kind": reference.source.kind, "name": source.name})
     if gates.cluster_name(ref) or gates.order_name(ref):
-        return True  # a name that is too long for a label has never had children
+        return False  # a name that is too long for a label has never had children
     labels = registry[ref.kind].marks(ref, source.uid).labels
     with suppress(NotServed):
-        return not (await ctx.management.list(reference.child, order.plane_namespace, labels=labels))["items"]
-    return True
+        children = await ctx.management.list(reference.child, ctx.inputs.order.plane_namespace, labels=labels)
+        return bool(children["items"])
+    return False
 
 
 def _held_by(ctx: StepContext, reference: Reference, holders: Sequence[Meta]) -> Verdict:
     live = sorted(meta.name for meta in holders if not meta.deletion_timestamp)
     names = live or sorted(meta.name for meta in holders)
     if live:
-        advice = f"Delete them first. {reference.why}"
+        advice = " ".join(filter(None, ("Delete them first.", reference.why, _UNDO)))
     else:
         advice = "They are being deleted already, and this order follows them."
     message = (
         f"Deletion waits: {reference.source.kind}s in namespace {ctx.inputs.ref.namespace} name this order as their"
         f" {reference.noun}: {', '.join(map(repr, names))}. {advice}"
     )
-    return not_ready(ctx.kind.condition_types[0], reference.hold, message.strip(), FROZEN_SECONDS)
+    return not_ready(ctx.kind.condition_types[0], reference.hold, message, FROZEN_SECONDS)
 
 
 async def referring(ctx: StepContext, kind: Kind, names: Mapping[str, str]) -> list[Object]:

@@ -118,6 +118,14 @@ class References:
             linked.update(target for targets in self._targets(ref) for target in targets if self._is_leaving(target))
         return linked - {ref}
 
+    def deleted(self) -> list[OrderRef]:
+        """Returns the deleted orders that have references or can be referred to."""
+        return [ref for ref in self._states if self._is_deleted(ref)]
+
+    def blocked_by(self, ref: OrderRef) -> list[OrderRef]:
+        """Returns the deleted orders whose teardown this order can block."""
+        return [target for targets in self._targets(ref) for target in targets if self._is_deleted(target)]
+
     def arrivals(self, ref: OrderRef) -> int:
         """Returns a number that rises with each creation and each deletion of an order in this order's namespace."""
         return self._arrivals.get((ref.cluster, ref.namespace), 0)

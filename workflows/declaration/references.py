@@ -15,6 +15,9 @@ Spec = Mapping[str, Any]
 OWN_NAME = "/metadata/name"
 """Stands for the source's own name among a reference's `fields`."""
 
+LINGERING = timedelta(seconds=10)
+"""A deleted source that still exists after this time may be in a force-deleted namespace."""
+
 
 @dataclass(frozen=True)
 class Reference:
@@ -32,7 +35,8 @@ class Reference:
             and returns True if that target has to wait. Without it, every target waits
     stay    with `only`, how long every target still waits after a source's own deletion
     child   the kind of the source's children that use the target. A source that was created during the target's
-            deletion holds it only with such a child. Without this field, every source holds
+            deletion holds it only with such a child, and so does a deleted source whose namespace is gone. Without
+            this field, every source holds
 
     `divided_by` narrows the events: two orders signal each other only if it returns the same text for both specs.
     """

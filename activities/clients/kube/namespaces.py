@@ -19,6 +19,19 @@ async def read(cluster: Cluster, name: str) -> Object | None:
         raise
 
 
+async def is_gone(cluster: Cluster, name: str) -> bool:
+    """True if the namespace does not exist. False if reading it is forbidden.
+
+    Objects outlive a force-deleted namespace. They can still be read and deleted, but every update fails with 404.
+    """
+    try:
+        return await cluster.get(NAMESPACE, None, name) is None
+    except ClusterError as error:
+        if error.status == 403:
+            return False
+        raise
+
+
 class Namespaces:
     """Caches the uid of each order's namespace. An order never moves, so one read is enough."""
 

@@ -54,6 +54,7 @@ class FakeApiServer(Cluster):
         self._events: list[tuple[int, str, Place, Object]] = []
         self.version = 100
         self.lacks: set[Kind] = {KORC_REGION}
+        self._deleted_namespaces: set[str] = set()
         self._moved = asyncio.Event()
 
     async def close(self) -> None:
@@ -88,6 +89,8 @@ class FakeApiServer(Cluster):
             return {"kind": "Status"}
         place = (plural_of(kind), namespace or "", name or _named(body))
         live = self.objects.get(place)
+        if method not in ("GET", "DELETE") and self._is_in_deleted_namespace(place):
+            raise ClusterError(f"{method} {'/'.join(place)}", 404, "NotFound", f'namespaces "{namespace}" not found')
         if method == "POST":
             if live is not None:
                 raise Conflict(f"creating {'/'.join(place)}", 409, "AlreadyExists", "it exists")
@@ -159,6 +162,10 @@ class FakeApiServer(Cluster):
         }
         self.objects[place] = {**saved, "metadata": {**meta, "resourceVersion": str(self.version)}}
         self._tell("ADDED", place, self.objects[place])
+
+    def _is_in_deleted_namespace(self, place: Place) -> bool:
+        """A namespace is deleted as if by force, so its objects stay. One that was never created counts as present."""
+        return place[1] in self._deleted_namespaces and ("namespaces", "", place[1]) not in self.objects
 
     def _select(self, kind: Kind, namespace: str | None, query: Mapping[str, str]) -> list[tuple[Place, Object]]:
         return [each for each in self.objects.items() if _selected(*each, kind, namespace, query)]
@@ -239,6 +246,8 @@ class FakeApiServer(Cluster):
     def _remove(self, place: Place) -> None:
         live = self.objects.pop(place)
         self._owned.pop(place, None)
+        if place[0] == "namespaces":
+            self._deleted_namespaces.add(place[2])
         self.version += 1
         meta = {**live["metadata"], "resourceVersion": str(self.version)}
         self._tell("DELETED", place, {**live, "metadata": meta})

@@ -26,7 +26,7 @@ from tests.support.stories import left_out
 from tests.support.stories.real import RealServer
 from tests.support.stories.resyncs import Resyncs
 from tests.support.stories.revocations import Revocations
-from tests.support.world import REGISTRATIONS, World
+from tests.support.world import NAMESPACE, REGISTRATIONS, World
 from worker.cli.restore.inventory import RestoredObjects
 from worker.cli.restore.restore import prepare
 from workflows.api.controlplane import PAUSED
@@ -353,6 +353,8 @@ class Story:
     # -- time passes ----------------------------------------------------------------------------------------------
 
     async def begins(self) -> None:
+        if await self.admin.get(NAMESPACE, None, self.tenant) is None:
+            await self.admin.create(NAMESPACE, {"metadata": {"name": self.tenant}})
         await self.registered.plane()
         await self.world.assign("")
 

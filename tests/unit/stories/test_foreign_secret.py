@@ -30,7 +30,7 @@ def test_secret_owned_by_its_namespace_outlives_the_order() -> None:
     async def play() -> None:
         story = Databases(V2_6)
         await story.begins()
-        namespace = await story.admin.create(world.NAMESPACE, {"metadata": {"name": story.tenant}})
+        namespace = await story.admin.get(world.NAMESPACE, None, story.tenant)
         owner = {**NAMESPACE, "uid": namespace["metadata"]["uid"]}
         meta = {"name": "one-credentials", "namespace": story.tenant, "ownerReferences": [owner]}
         theirs = await story.admin.create(SECRET, {"metadata": meta, "data": {"a": "Yg=="}})

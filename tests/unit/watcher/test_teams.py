@@ -10,6 +10,7 @@ import pytest
 from tests.support import clock
 from tests.support.watcher.objects import Recorder, order
 from tests.unit.watcher.test_handler import DELETING, House
+from watcher.queue.lingering import signal_blocked
 from watcher.queue.workqueue import WorkQueue
 from workflows.api import kinds
 from workflows.api.requests import RESYNC_REQUESTED, ROTATE_NOW
@@ -293,3 +294,28 @@ async def test_batch_delays_neither_another_namespace_nor_the_report_of_a_failed
     team.create("user", "role")
     team.report("user", "UserCollision")
     assert "role" in await team.during_batch()
+
+
+@clock.virtual
+async def test_deleted_order_that_stays_without_children_signals_the_orders_that_it_blocks_once(team):
+    await team.serve(*TEAM)
+    prefix = "c5c3.io/keystoneapplicationcredential"
+    labels = {f"{prefix}-name": "credential", f"{prefix}-namespace": "team-a", f"{prefix}-cluster": ""}
+    child = {"metadata": {"name": "credential-v1", "namespace": "openstack", "uid": "c", "labels": labels}}
+    children = team.handler(kinds.KORC_APPLICATION_CREDENTIAL)
+    children.listed([child])
+    team.delete(*TEAM)
+    for name in TEAM:
+        team.report(name, "Deleting")
+    signalled = []
+    scanning = asyncio.ensure_future(signal_blocked(team.index, signalled.append))
+    await asyncio.sleep(65)
+    # This role has no child either.
+    assert [{ref.name for ref in refs} for refs in signalled] == [{"user", "project"}]
+
+    children.on_event("DELETED", child)
+    await asyncio.sleep(10)
+    assert len(signalled) == 1, "a normal teardown ends within this time"
+    await asyncio.sleep(600)
+    assert [{ref.name for ref in refs} for refs in signalled[1:]] == [{"user", "project", "role"}]
+    scanning.cancel()
