@@ -83,11 +83,13 @@ class Removal:
 
     activity     the activity type that runs the stages
     stages       each waits for the one before it, unless that one returns `blocks=False`
+    deletes      what a user loses, to complete "That deletes …" in advice
     when_frozen  an order gets the finalizer even before its plane has consented
     """
 
     activity: str
     stages: tuple[Delete | Stage, ...]
+    deletes: str = "its resources"
     when_frozen: bool = False
 
 

@@ -94,6 +94,7 @@ KIND = OrderKind(
     removal=Removal(
         "remove_credential",
         (AWAIT_CONSUMERS, REVOKE, Delete(_BESIDE_THE_PLANE), Delete((DELIVERED_SECRET,)), RELEASE_CLAIMS),
+        deletes="its application credentials",
     ),
     rotation=ROTATION,
     credential=lambda _spec, status: CredentialStatus.model_validate(status).live(),

@@ -30,6 +30,8 @@ KIND = OrderKind(
         names=lambda _ref, spec: {KORC_SERVICE: spec.service_type},
     ),
     inspection=in_keystone(_READY),
-    removal=Removal("remove_catalog_entry", (Delete(decide.CHILDREN), RELEASE_CLAIMS)),
+    removal=Removal(
+        "remove_catalog_entry", (Delete(decide.CHILDREN), RELEASE_CLAIMS), deletes="its service and endpoints"
+    ),
     cutoffs=(DISABLE_ENDPOINTS,),
 )

@@ -30,6 +30,10 @@ KIND = OrderKind(
         names=lambda ref, spec: {KORC_PROJECT: spec.effective_name(ref.name)},
     ),
     inspection=in_keystone(_READY),
-    removal=Removal("remove_project", (REMOVE, RELEASE_CLAIMS)),
+    removal=Removal(
+        "remove_project",
+        (REMOVE, RELEASE_CLAIMS),
+        deletes="the project, unless the order has deletionPolicy: Retain or existing: true",
+    ),
     cutoffs=(DISABLE_PROJECT,),
 )

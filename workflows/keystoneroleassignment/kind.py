@@ -43,6 +43,8 @@ KIND = OrderKind(
     children=decide.CHILDREN,
     identity=Identity(marks=manifests.marks, claim=own_claim, names=duplicates.wanted_grant),
     inspection=in_keystone(_READY),
-    removal=Removal("remove_assignment", (SETTLE_CLAIM, Delete(decide.CHILDREN), RELEASE_CLAIMS)),
+    removal=Removal(
+        "remove_assignment", (SETTLE_CLAIM, Delete(decide.CHILDREN), RELEASE_CLAIMS), deletes="the role assignment"
+    ),
     cutoffs=(WITHDRAW_ROLE,),
 )

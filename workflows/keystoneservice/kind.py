@@ -67,7 +67,12 @@ KIND = OrderKind(
         names=identity.wanted_names,
     ),
     inspection=in_keystone(_ACCOUNT, catalog=_CATALOG, serves=unserved.could_make),
-    removal=Removal("remove_registration", (AWAIT_CONSUMERS, Delete(sweep.ALL), RELEASE_CLAIMS), when_frozen=True),
+    removal=Removal(
+        "remove_registration",
+        (AWAIT_CONSUMERS, Delete(sweep.ALL), RELEASE_CLAIMS),
+        deletes="its user, its catalog entry, and the project if the order created it",
+        when_frozen=True,
+    ),
     rotation=ROTATION,
     credential=rotation.live_credential,
     cutoffs=(DISABLE_USER, REVOKE_CREDENTIALS, WITHDRAW_ROLES, DISABLE_ENDPOINTS, DISABLE_PROJECT),

@@ -51,7 +51,11 @@ KIND = OrderKind(
         names=lambda ref, spec: {kinds.KORC_USER: spec.effective_name(ref.name)},
     ),
     inspection=in_keystone(_USER),
-    removal=Removal("remove_user", (AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS)),
+    removal=Removal(
+        "remove_user",
+        (AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS),
+        deletes="the user, with its roles and application credentials",
+    ),
     rotation=ROTATION,
     credential=schedule.live_password,
     cutoffs=(DISABLE_USER,),

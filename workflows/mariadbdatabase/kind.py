@@ -42,6 +42,7 @@ KIND = OrderKind(
     removal=Removal(
         "remove_database",
         (REVOKE_USERS, STOP_FETCHING, REMOVE_SCHEMA, Delete((DELIVERED_SECRET,)), DELETE_LEFTOVERS),
+        deletes="its database users, and with deletionPolicy: Delete also the schema and its data",
     ),
     credential=delivery.live_credential,
     cutoffs=(DROP_USERS,),

@@ -87,6 +87,7 @@ KIND = OrderKind(
     removal=Removal(
         "remove_vhost",
         (REMOVE_USERS, Delete((BACKUPS,)), Delete((SECRETS, DELIVERED_SECRET)), REMOVE_VHOST, RELEASE_CLAIMS),
+        deletes="its broker users, and with deletionPolicy: Delete also the vhost and its messages",
     ),
     rotation=ROTATION,
     credential=_live_credential,

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from worker.cli.doctor.check import Diagnosis
 from worker.cli.doctor.doctor import print_report
-from worker.cli.doctor.orders import leftovers, systems
+from worker.cli.doctor.orders import deletions, systems
 from worker.cli.orders import order_of
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
@@ -77,4 +77,4 @@ def test_long_deletion_is_a_failure_unless_its_tenant_holds_it(type_, reason, st
         deletionTimestamp=(datetime.now(UTC) - timedelta(hours=1)).isoformat(),
         finalizers=["c5c3.io/keystoneuser-teardown"],
     )
-    assert [check.state.value for check in leftovers.stuck([deleted], 600)] == [state]
+    assert [check.state.value for check in deletions.stuck([deleted], 600)] == [state]

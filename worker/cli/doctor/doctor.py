@@ -19,7 +19,7 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import tenants, versions
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, CheckState, Diagnosis, fail, guarded, ok, skip, warn
 from worker.cli.doctor.installation import aggregation, management, own_temporal, rights, targets, temporal
-from worker.cli.doctor.orders import leftovers, lockouts, ready_orders, systems, waits
+from worker.cli.doctor.orders import deletions, leftovers, lockouts, ready_orders, systems, waits
 from worker.cli.doctor.plane import planes
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
@@ -149,8 +149,11 @@ async def _clusters(
         checks += registered_twice
     checks += _unread(listed)
     checks += waits.checks(listed.orders, registry)
+    stranded = await deletions.without_namespace(clusters, registry, listed.orders)
+    checks += deletions.force_deleted(stranded)
+    listed = deletions.with_stranded_marked(listed, stranded)
     if listed.answered:
-        checks += leftovers.stuck(listed.orders, stuck_after)
+        checks += deletions.stuck(listed.orders, stuck_after)
     return listed, checks
 
 

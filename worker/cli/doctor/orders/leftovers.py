@@ -1,7 +1,9 @@
-"""Checks for orphaned children and claims, and for stuck deletions.
+"""Checks for children and claims whose order is gone.
 
 Children are listed before their orders are read, and each suspect is read again. An order that is deleted during the
 check therefore causes no false alarm.
+
+The advice is never to delete the children, because only the order's teardown also revokes their credentials.
 """
 
 from __future__ import annotations
@@ -9,7 +11,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 from activities.clients.errors import ClusterError, NotServed
@@ -17,7 +18,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Unregistered
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, ok, warn
 from worker.cli.explain.children import resources
-from worker.cli.orders import Order, age
+from worker.cli.names import place, some
 from worker.cli.reach import cause, forbidden
 from worker.cli.reads import in_batches, planes_of
 from workflows.api.controlplane import ControlPlane
@@ -25,13 +26,12 @@ from workflows.api.kinds import BROKER_VHOST, KORC_GROUP, LEASE, Kind
 from workflows.api.meta import Meta
 from workflows.children.declared import Beside
 from workflows.declaration.kind import OrderKind, Registry
-from workflows.reconcile.conditions import PAUSED
 from workflows.reconcile.naming import order_named, ownership_labels
 from workflows.reconcile.order import OrderRef
 
 AREA = "orders"
-_HELD = "ReferencedBy"
-"""The beginning of the reasons of a deletion that other orders hold."""
+_NAMED = 10
+"""The number of objects that a finding names."""
 _PLATFORM_GROUPS = (KORC_GROUP, BROKER_VHOST.group)
 """The API groups of the children that the role `edit` cannot write."""
 _Location = tuple[Cluster, str | None, tuple[Kind, ...]]
@@ -41,11 +41,11 @@ _Location = tuple[Cluster, str | None, tuple[Kind, ...]]
 class Searched(NamedTuple):
     """The result of `search`.
 
-    left       the children and claims without their order
+    left       one finding for each missing order that has left children or claims
     checked    the number of all children and claims
     forbidden  what the user may not list
     failed     what could not be read on a target cluster
-    forgeable  those of `left` that are in a tenant's namespace, where the tenant can have made them
+    forgeable  the findings whose objects are all in a tenant's namespace, where the tenant can have made them
     """
 
     left: list[Check]
@@ -65,7 +65,7 @@ class _Candidate(NamedTuple):
 
 
 async def children(clusters: Clusters, registry: Registry) -> list[Check]:
-    """Reports each child and claim whose order is gone. A target cluster that does not answer is reported elsewhere."""
+    """Reports each missing order that has left objects. A cluster that does not answer is reported elsewhere."""
     searched = await search(clusters, registry)
     checks = [warn(AREA, text, AS_ADMINISTRATOR) for text in searched.forbidden]
     forgeable = {check.text for check in searched.forgeable}
@@ -83,14 +83,14 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
     hidden: dict[str, dict[str, None]] = {}
 
     async def labelled(cluster: Cluster, namespace: str | None, kind: Kind, order: OrderKind) -> list[_Candidate]:
-        place = (namespace or "all namespaces") + (f" on cluster {cluster.name}" if cluster.name else "")
+        where = (namespace or "all namespaces") + (f" on cluster {cluster.name}" if cluster.name else "")
         try:
             return await _labelled(cluster, namespace, kind, order)
         except Exception as error:
             if forbidden(error):
-                hidden.setdefault(place, {})[kind.plural] = None
+                hidden.setdefault(where, {})[kind.plural] = None
             elif cluster.name:
-                failed[f"the children in {place} could not be listed: {cause(error)}"] = None
+                failed[f"the children in {where} could not be listed: {cause(error)}"] = None
             else:
                 raise
             return []
@@ -117,10 +117,10 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
         child for child in candidates if child.meta["namespace"] in trusted or _is_beside_its_order(child, registry)
     ]
     suspects = [child for child in genuine if child.ref not in existing]
-    left = await _without_order(clusters, registry, [each for each in suspects if each.meta["namespace"] in trusted])
-    beside_orders = [each for each in suspects if each.meta["namespace"] not in trusted]
-    forgeable = await _without_order(clusters, registry, beside_orders)
-    refused = [f"you may not list {', '.join(kinds)} in {place}" for place, kinds in hidden.items()]
+    proven = {child.ref for child in suspects if child.meta["namespace"] in trusted}
+    left = await _without_order(clusters, registry, [child for child in suspects if child.ref in proven])
+    forgeable = await _without_order(clusters, registry, [child for child in suspects if child.ref not in proven])
+    refused = [f"you may not list {', '.join(kinds)} in {where}" for where, kinds in hidden.items()]
     return Searched([*left, *forgeable], len(genuine), refused, list(failed), forgeable)
 
 
@@ -156,34 +156,32 @@ def _is_beside_its_order(candidate: _Candidate, registry: Registry) -> bool:
 
 
 async def _without_order(clusters: Clusters, registry: Registry, suspects: Sequence[_Candidate]) -> list[Check]:
-    refs = {suspect.ref for suspect in suspects}
-    answers: dict[OrderRef, str] = {}
+    """Returns one finding for each of the suspects' orders that is missing."""
+    children: dict[OrderRef, list[_Candidate]] = {}
+    for suspect in suspects:
+        children.setdefault(suspect.ref, []).append(suspect)
 
-    async def check(cluster: str) -> None:
-        there = [ref for ref in refs if ref.cluster == cluster]
-        reasons = await in_batches(_why_gone(clusters, registry[ref.kind], ref) for ref in there)
-        answers.update(zip(there, reasons, strict=True))
+    async def finding(ref: OrderRef) -> Check | None:
+        is_registered = True
+        try:
+            home = await clusters.get(ref.cluster)
+            if await home.get(registry[ref.kind].resource, ref.namespace, ref.name):
+                return None
+        except Unregistered:
+            if await _renamed(clusters, ref):
+                return None
+            is_registered = False
+        except Exception:
+            return None  # reported by the checks of target clusters
+        remaining = [child for child in children[ref] if await _still_exists(child)]
+        return _left(registry[ref.kind], remaining, is_registered=is_registered) if remaining else None
 
-    await asyncio.gather(*map(check, {ref.cluster for ref in refs}))
-    return [
-        _left(suspect, answers[suspect.ref])
-        for suspect in suspects
-        if answers[suspect.ref] and await _still_exists(suspect)
-    ]
+    async def findings_on(cluster: str) -> list[Check | None]:
+        return await in_batches(finding(ref) for ref in children if ref.cluster == cluster)
 
-
-async def _why_gone(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
-    """Returns why the order counts as gone. Empty if it exists or cannot be read."""
-    try:
-        home = await clusters.get(ref.cluster)
-        live = await home.get(order.resource, ref.namespace, ref.name)
-    except Unregistered:
-        if await _renamed(clusters, ref):
-            return ""
-        return f"its cluster {ref.cluster} is not registered any more"
-    except Exception:
-        return ""  # reported by the checks of target clusters
-    return "" if live else "its order is gone"
+    # Clusters are read concurrently, so that one that does not answer delays no other.
+    found = await asyncio.gather(*map(findings_on, sorted({ref.cluster for ref in children})))
+    return [check for checks in found for check in checks if check is not None]
 
 
 async def _renamed(clusters: Clusters, ref: OrderRef) -> bool:
@@ -204,33 +202,29 @@ async def _still_exists(candidate: _Candidate) -> bool:
     return any(raw["metadata"]["uid"] == meta["uid"] for raw in listed["items"])
 
 
-def _left(candidate: _Candidate, gone: str) -> Check:
-    cluster, kind, meta, ref = candidate
-    what = "claim" if kind is LEASE else "child"
-    at = f" on cluster {cluster.name}" if cluster.name else ""
-    text = f"the {what} {kind.kind} {meta['namespace']}/{meta['name']}{at} of {ref.workflow_id} is left: {gone}"
-    resource = f"{kind.plural}.{kind.group}" if kind.group else kind.plural
-    remedy = f"inspect it, then{at}: kubectl -n {meta['namespace']} delete {resource} {meta['name']}"
-    if kind.group == KORC_GROUP:
-        remedy += " (if it is managed, this also deletes its resource in OpenStack)"
-    if meta.get("deletionTimestamp"):
-        holders = ", ".join(meta.get("finalizers") or []) or "nobody"
-        return warn(
-            AREA, f"{text}; it is being deleted, held by {holders}", "check its controller and the object's conditions"
+def _left(order: OrderKind, children: Sequence[_Candidate], *, is_registered: bool) -> Check:
+    """Returns the finding for one missing order. It is only a warning if all its children are being deleted."""
+    ref = children[0].ref
+    gone = "is gone" if is_registered else f"is on cluster {ref.cluster}, which is no longer registered"
+    text = f"{ref.workflow_id} {gone}, and has left behind {some([_describe(child) for child in children], _NAMED)}"
+    if all(child.meta.get("deletionTimestamp") for child in children):
+        finalizers = sorted({name for child in children for name in child.meta.get("finalizers") or ()})
+        text += f". Their deletion waits for the finalizers {', '.join(finalizers)}"
+        return warn(AREA, text, "read the conditions of those objects, and check that their controllers are running")
+
+    if is_registered:
+        deletes = f" That deletes {order.removal.deletes}." if order.removal else ""
+        remedy = (
+            "apply the order's manifest again, which resumes managing them. To remove them, wait until the order has a"
+            f" status, and delete it.{deletes} Do not delete the objects manually, because credentials can stay valid."
         )
+    else:
+        remedy = 'register the cluster again, or follow "Retire a cluster" in docs/how-to/target-clusters.md.'
+    revoke = f"c5c3-orders revoke {place(ref.namespace, ref.cluster)}"
+    remedy += f" If the tenant is gone, this revokes all credentials of its namespace and deletes no data: {revoke}"
     return fail(AREA, text, remedy)
 
 
-def stuck(orders: Sequence[Order], seconds: float) -> list[Check]:
-    """Reports orders whose deletion the product's finalizer has held for more than `seconds`."""
-    since = datetime.now(UTC) - timedelta(seconds=seconds)
-    checks = []
-    for order in orders:
-        if order.finalized and order.deleting is not None and order.deleting < since:
-            subject = f"{order.kind} {order.ref.key} on {order.cluster}"
-            text = f"{subject} is being deleted for {age(order.deleting)}: {order.message}"
-            # The installation is not at fault if the tenant has paused the order, or has orders that refer to it.
-            is_tenants = order.reason == PAUSED or any(reason.startswith(_HELD) for reason in order.reasons)
-            result = warn if is_tenants else fail
-            checks.append(result(AREA, text, f"c5c3-orders explain {order.kind} {order.place}"))
-    return checks or [ok(AREA, f"no deletion takes longer than {seconds:g} s")]
+def _describe(child: _Candidate) -> str:
+    where = f" on cluster {child.cluster.name}" if child.cluster.name else ""
+    return f"{child.kind.kind} {child.meta['namespace']}/{child.meta['name']}{where}"
