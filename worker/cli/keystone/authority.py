@@ -46,11 +46,11 @@ def check(path: str) -> None:
         raise NotDone(f"the cacert {path} cannot be read: {error.strerror}") from None
 
 
-def whole(path: str) -> Authority:
+def whole(path: str, option: str = "--whole-cacert") -> Authority:
     """Returns all certificates of the bundle, without a private key that the file may have. Raises NotDone."""
     pem = _certificates(path)
     if not _fits(pem):
-        raise NotDone(f"--whole-cacert needs a file with at most 128 KiB of certificates, which {path} is not")
+        raise NotDone(f"{option} needs a file with at most 128 KiB of certificates, which {path} is not")
     return Authority(pem, f"all of {path}")
 
 

@@ -231,13 +231,13 @@ def _with_secret(auth: dict[str, str]) -> dict[str, str]:
     return {**auth, "password": getpass.getpass("The admin's password: ")}
 
 
-def versioned(url: str) -> str:
+def versioned(url: str, fault: str = "the cloud has no auth_url") -> str:
     """Returns Keystone's URL with the path ending in /v3. Raises NotDone if it is no such URL."""
     try:
         parts = urlsplit(url.strip())
     except ValueError:
         parts = urlsplit("")
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username:
-        raise NotDone("the cloud has no auth_url such as https://keystone.example.com:5000/v3")
+        raise NotDone(f"{fault} such as https://keystone.example.com:5000/v3")
     path = parts.path.rstrip("/").removesuffix("/v2.0").removesuffix("/v3")
     return f"{parts.scheme}://{parts.netloc}{path}/v3"

@@ -25,7 +25,7 @@ from worker.cli.errors import NotDone, complain, plain
 from worker.cli.keystone import login, stored
 from worker.cli.keystone.lists import Failed, Lists
 from worker.cli.names import place, some
-from worker.cli.plane import projects, roles
+from worker.cli.plane import live, projects, roles
 from worker.cli.plane.consents import Change, Consents, Effect
 from worker.cli.reach import Reach
 from workflows.api import probed
@@ -41,12 +41,6 @@ _COBALTCORES_LIMIT = 32
 _OUR_FIELDS = {"allowedGroups": "group", "allowedProjects": "project"}
 """The fields of an entry that CobaltCore's definition lacks, each with the noun for its items."""
 _REVOKE = "To end the access, see docs/how-to/take-access-away.md"
-_TOOLS = {
-    "Flux": ("kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name", "kustomize-controller"),
-    "Argo CD": ("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance", "argocd-controller"),
-    "Helm": ("meta.helm.sh/release-name",),
-}
-"""The labels, annotations and field managers that each tool leaves on its objects."""
 
 
 class Edited(Model):
@@ -135,14 +129,7 @@ async def unassign(
 
 
 async def _read(target: _Target) -> Object:
-    if plane := await target.management.get(CONTROL_PLANE, target.namespace, target.name):
-        return plane
-    hint = ""
-    with suppress(ClusterError):
-        planes = (await target.management.list(CONTROL_PLANE, metadata_only=True))["items"]
-        if keys := [f"{plane['metadata']['namespace']}/{plane['metadata']['name']}" for plane in planes]:
-            hint = f". The planes are {', '.join(keys)}"
-    raise NotDone(f"there is no ControlPlane {target.namespace}/{target.name}{hint}")
+    return await live.read(target.management, target.namespace, target.name)
 
 
 async def _write(target: _Target, edit: Callable[[Consents], None]) -> tuple[Edited, Object]:
@@ -317,10 +304,7 @@ def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[
 
 def _tool_warning(edited: Edited, plane: Object) -> list[str]:
     """Warns if a GitOps tool or Helm manages the plane, and so may undo the edit."""
-    meta = plane["metadata"]
-    managers = [entry.get("manager") for entry in meta.get("managedFields") or ()]
-    marks = {*(meta.get("labels") or ()), *(meta.get("annotations") or ()), *managers}
-    for tool, own_marks in _TOOLS.items():
-        if edited.changed and marks.intersection(own_marks):
-            return [f"warning: {tool} manages this plane. It undoes this change if its source has the list: edit that"]
+    tool = live.managing_tool(plane)
+    if edited.changed and tool:
+        return [f"warning: {tool} manages this plane. It undoes this change if its source has the list: edit that"]
     return []

@@ -25,6 +25,8 @@ _ALLOW_SERVICES = Option(
     metavar="NAMESPACE",
     help="A namespace that may order KeystoneServices, and so any role. Repeatable.",
 )
+_OS_CLOUD = Option(["--os-cloud"], metavar="NAME", help="The admin's cloud in clouds.yaml. Default: OS_CLOUD.")
+_DRY_RUN = Option(["--dry-run"], is_flag=True, help="Report the change, and write nothing.")
 _ANY_ROLE = Option(["--any-role"], is_flag=True, help="Also accept admin and service. Do not look roles up.")
 _PROJECT_DOMAIN = Option(
     ["--project-domain"],
@@ -44,7 +46,7 @@ def _project(help_: str) -> Option:
 
 @click.group("plane", cls=verbs.OrderedGroup)
 def plane() -> None:
-    """Describe an existing OpenStack as a ControlPlane, and admit namespaces to a plane."""
+    """Describe an existing OpenStack as a ControlPlane, update it, and assign namespaces to it."""
 
 
 @plane.command(
@@ -52,7 +54,7 @@ def plane() -> None:
     params=[
         Argument(["name"], type=arguments.object_name),
         _NAMESPACE,
-        Option(["--os-cloud"], metavar="NAME", help="The admin's cloud in clouds.yaml. Default: OS_CLOUD."),
+        _OS_CLOUD,
         Option(
             ["--interface"],
             type=click.Choice(["public", "internal", "admin"]),
@@ -87,13 +89,44 @@ def _init_plane(namespace: str | None, **given: Any) -> None:
     click.echo(init.manifests(namespace=namespace, **given), nl=False)
 
 
+@plane.command(
+    "update",
+    params=[
+        Argument(["name"], metavar="PLANE"),
+        _NAMESPACE,
+        Option(["--credential", "new_credential"], is_flag=True, help="Replace the admin credential with your own."),
+        _OS_CLOUD,
+        Option(["--auth-url"], metavar="URL", help="Keystone's new URL."),
+        Option(["--cacert"], metavar="FILE", help="The CA certificates for Keystone. They replace the current ones."),
+        _DRY_RUN,
+        *verbs.CLUSTER,
+    ],
+)
+def _update(name: str, namespace: str | None, **given: Any) -> None:
+    """Change the admin credential, URL or CA of a live ControlPlane, and nothing else.
+
+    --credential reads your credential as `openstack` does, from clouds.yaml or the OS_* variables, and tests it first.
+
+    \b
+    c5c3-orders plane update my-cloud/mine --credential --os-cloud admin
+    """
+    if given["os_cloud"] and not given["new_credential"]:
+        raise click.UsageError("--os-cloud needs --credential.")
+    if not given["new_credential"] and given["auth_url"] is None and given["cacert"] is None:
+        raise click.UsageError("Name what to change: --credential, --auth-url URL or --cacert FILE.")
+    namespace, name = _place(name, namespace, given)
+    from worker.cli.plane import update
+
+    update.run(namespace=namespace, name=name, **given)
+
+
 def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], click.Command]:
     params = [
         Argument(["name"], metavar="PLANE"),
         Argument(["entries"], type=arguments.assignment, nargs=-1, metavar=f"[{_ENTRY}]..."),
         _NAMESPACE,
         *options,
-        Option(["--dry-run"], is_flag=True, help="Report the change, and write nothing."),
+        _DRY_RUN,
         verbs.output(),
         *verbs.CLUSTER,
     ]

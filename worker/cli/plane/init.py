@@ -1,8 +1,6 @@
 """`plane init`: prints the manifests of a plane, which are one Secret with the admin's login, and the ControlPlane.
 
-A password goes into the Secret as it is, and the plane renders the login from it. The plane's spec cannot express an
-application credential, or a user and a project in two domains. The Secret then has a `clouds.yaml`.
-K-ORC reads neither Secret, so a new login is probed before it takes effect.
+K-ORC does not read that Secret, so a new credential is probed before it takes effect.
 
 Applying a plane replaces its list of assignments as a whole. So the command warns if the live plane has namespaces that
 the output lacks, and adds them with `--keep-assigned`.
@@ -27,7 +25,7 @@ from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, Admin
 from worker.cli.manifests import printing
 from worker.cli.names import place, some
-from worker.cli.plane import roles
+from worker.cli.plane import credential, roles
 from worker.cli.plane.consents import Consents
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
@@ -186,19 +184,22 @@ def _places(consents: Consents) -> set[str]:
 def _objects(name: str, namespace: str, cloud: AdminCloud, admin: Admin, ca: str) -> tuple[Object, Object]:
     """Returns the Secret with the admin's login, and the ControlPlane without its lists of namespaces."""
     defaults = ControlPlane(metadata=Meta(name=name, namespace=namespace))
-    credential: dict[str, Any] = {
+    fields: dict[str, Any] = {
         "userName": admin.user,
         "projectName": admin.project,
         "domainName": admin.project_domain,
         "cloudCredentialsRef": defaults.cred_ref,
     }
-    if cloud.has_password and admin.user_domain == admin.project_domain:
+    if not credential.needs_document(cloud, admin):
         secret_name, key = password_ref(defaults)
-        credential["passwordSecretRef"] = {"name": secret_name, "key": key}
+        fields["passwordSecretRef"] = {"name": secret_name, "key": key}
         secret = _secret(namespace, secret_name, {key: cloud.auth["password"], clouds.CACERT: ca})
     else:
-        values = {clouds.DOCUMENT: _document(cloud, admin, defaults.cloud_name), clouds.CACERT: ca}
-        credential["passwordSecretRef"] = {"name": FILE_SECRET, "key": clouds.DOCUMENT}
+        entry = clouds.Cloud(
+            name=defaults.cloud_name, auth_url=cloud.auth_url, region=admin.region, interface=cloud.interface
+        )
+        values = {clouds.DOCUMENT: credential.document(entry, cloud, admin), clouds.CACERT: ca}
+        fields["passwordSecretRef"] = {"name": FILE_SECRET, "key": clouds.DOCUMENT}
         secret = _secret(namespace, FILE_SECRET, values)
     external: dict[str, Any] = {"authURL": cloud.auth_url, "endpointType": cloud.interface}
     if ca:
@@ -211,17 +212,10 @@ def _objects(name: str, namespace: str, cloud: AdminCloud, admin: Admin, ca: str
             "openStackRelease": _RELEASE,
             "region": admin.region,
             "services": {"keystone": {"mode": "External", "external": external}},
-            "korc": {"adminCredential": credential},
+            "korc": {"adminCredential": fields},
         },
     }
     return secret, plane
-
-
-def _document(cloud: AdminCloud, admin: Admin, name: str) -> str:
-    entry = clouds.Cloud(name=name, auth_url=cloud.auth_url, region=admin.region, interface=cloud.interface)
-    if cloud.has_password:
-        return clouds.login_by_id(entry, admin.user_id, cloud.auth["password"], admin.project_id)
-    return clouds.credential_login(entry, admin.credential_id, cloud.auth[clouds.CREDENTIAL_SECRET])[clouds.DOCUMENT]
 
 
 def _secret(namespace: str, name: str, values: Mapping[str, str]) -> dict[str, Any]:

@@ -1,0 +1,43 @@
+"""Renders an admin's credential for a ControlPlane's Secret.
+
+A password is stored as it is, and the ControlPlane's spec has the user and the project. The spec cannot express an
+application credential, or a user and a project in different domains, so those are stored as a whole `clouds.yaml`.
+"""
+
+from __future__ import annotations
+
+import json
+
+import yaml
+
+from worker.cli.errors import NotDone
+from worker.cli.keystone.config import AdminCloud
+from worker.cli.keystone.login import Admin
+from workflows.logins import clouds
+
+
+def needs_document(cloud: AdminCloud, admin: Admin) -> bool:
+    """True if the credential has to be stored as a `clouds.yaml`."""
+    return not cloud.has_password or admin.user_domain != admin.project_domain
+
+
+def document(entry: clouds.Cloud, cloud: AdminCloud, admin: Admin) -> str:
+    """Returns a `clouds.yaml` with the name, URL, region and interface of `entry`, and the credential of `cloud`."""
+    if cloud.has_password:
+        return clouds.login_by_id(entry, admin.user_id, cloud.auth["password"], admin.project_id)
+    return clouds.credential_login(entry, admin.credential_id, cloud.auth[clouds.CREDENTIAL_SECRET])[clouds.DOCUMENT]
+
+
+def with_auth_url(text: str, cloud_name: str, url: str) -> str:
+    """Replaces one cloud's `auth_url` in a `clouds.yaml`, and keeps all other text. Raises NotDone."""
+    try:
+        node = yaml.compose(text, yaml.SafeLoader)
+        for key in ("clouds", cloud_name, "auth", "auth_url"):
+            node = {name.value: value for name, value in node.value}[key]
+    except (yaml.YAMLError, AttributeError, KeyError, TypeError, ValueError):
+        # The parser's error is dropped, because it may quote the password.
+        raise NotDone(
+            f"the ControlPlane's Secret has no clouds.yaml with an auth_url for the cloud {cloud_name!r}. Add"
+            " --credential to replace it"
+        ) from None
+    return text[: node.start_mark.index] + json.dumps(url) + text[node.end_mark.index :]

@@ -1,0 +1,223 @@
+"""`plane update`: changes the admin credential, the URL or the CA of a live ControlPlane, and nothing else.
+
+These values are spread over the ControlPlane's spec and its Secrets, and have to agree. The command collects them in an
+`_Update`, and writes those that differ. The operator probes the result before K-ORC or a tenant receives it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from base64 import b64decode, b64encode
+from contextlib import closing
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from activities.clients.kube.cluster import Cluster, Object
+from worker.cli.commands import checked_settings, run_connected
+from worker.cli.errors import NotDone, complain, plain
+from worker.cli.keystone import authority, config, login, stored
+from worker.cli.plane import credential, live
+from worker.cli.reach import Reach
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, SECRET
+from workflows.api.tenant_store import PLANE_NAME
+from workflows.controlplane.logins import has_whole_file, password_ref
+from workflows.logins import clouds
+from workflows.reconcile.naming import keystone_name_key
+
+
+@dataclass
+class _Update:
+    """The values to write.
+
+    external, admin  fields of `spec.services.keystone.external` and of `spec.korc.adminCredential`
+    secrets          the values for each Secret, by its name
+    """
+
+    external: Object = field(default_factory=dict)
+    admin: Object = field(default_factory=dict)
+    secrets: dict[str, dict[str, str]] = field(default_factory=dict, repr=False)
+
+    def store(self, secret: str, key: str, value: str) -> None:
+        self.secrets.setdefault(secret, {})[key] = value
+
+
+def run(
+    *,
+    namespace: str,
+    name: str,
+    new_credential: bool,
+    os_cloud: str | None,
+    auth_url: str | None,
+    cacert: str | None,
+    dry_run: bool,
+    kubeconfig: Path | None,
+    context: str | None,
+) -> None:
+    """Runs the command, and prints one line for each changed object. Raises NotDone."""
+    reach = Reach(None, checked_settings(), kubeconfig, context)
+
+    async def work() -> list[str]:
+        management = (await reach.clusters()).management
+        raw = await live.read(management, namespace, name)
+        plane = ControlPlane.model_validate(raw)
+        await _check_updatable(management, plane)
+        update = _Update()
+        if auth_url is not None:
+            update.external["authURL"] = config.versioned(auth_url, "--auth-url is not a URL")
+        if new_credential:
+            await _set_credential(update, management, plane, os_cloud)
+        elif auth_url is not None and has_whole_file(plane):
+            await _set_documents_url(update, management, plane)
+        if cacert is not None:
+            _set_ca(update, plane, cacert)
+        return await _write(management, raw, update, dry_run=dry_run)
+
+    changes = run_connected(reach, work)
+    for change in changes:
+        print(plain(change) + (" (dry run)" if dry_run else ""), flush=True)
+    if not changes:
+        print(f"ControlPlane {namespace}/{name} already has these values", flush=True)
+    if not dry_run:
+        complain(f"To test the ControlPlane's settings now: c5c3-orders resync ControlPlane:{namespace}/{name}")
+
+
+async def _check_updatable(management: Cluster, plane: ControlPlane) -> None:
+    if not plane.external:
+        raise NotDone(
+            f"ControlPlane {plane.key} has no external Keystone, so it has no credential, URL or CA to update"
+        )
+    if has_whole_file(plane):
+        return
+    name = plane.managed_cred_ref["secretName"]
+    korcs = await management.get(SECRET, plane.namespace, name)
+    if korcs is not None and PLANE_NAME not in (korcs["metadata"].get("labels") or {}):
+        raise NotDone(
+            f"ControlPlane {plane.key} takes its credential from Secret {name}, which was created manually. Edit that"
+            " Secret, or hand it over as docs/earlier-upgrades.md describes"
+        )
+
+
+async def _set_credential(update: _Update, management: Cluster, plane: ControlPlane, os_cloud: str | None) -> None:
+    """Logs in with the caller's credential, and stores it with the ControlPlane's own URL, region and interface."""
+    cloud = replace(config.load(os_cloud, plane.endpoint_type), region=plane.region)
+    session, token = await asyncio.to_thread(login.connect, cloud)
+    with closing(session.session):
+        admin = login.admin_of(cloud, token)
+        can_lapse = await asyncio.to_thread(login.can_become_inactive, session, cloud, admin.user_id)
+
+    # Both mistakes would stop all orders, and overwrite a credential that may still work.
+    record = await stored.record_of(management, plane)
+    is_moving = "authURL" in update.external  # the operator then asks for a confirmation
+    if record is not None and not is_moving and record.keystone_id not in (token.role_ids or ()):
+        raise NotDone(
+            f"nothing was changed, because {cloud.auth_url} is not the Keystone of ControlPlane {plane.key}. Select"
+            " another cloud with --os-cloud, or add --auth-url to move the ControlPlane"
+        )
+    if keystone_name_key(admin.project_domain) != keystone_name_key(plane.admin_domain):
+        raise NotDone(
+            f"nothing was changed, because project {admin.project!r} is in domain {admin.project_domain!r}. Log in to a"
+            f" project of the ControlPlane's domain, {plane.admin_domain!r}"
+        )
+    if admin.restricted:
+        complain(f"warning: {login.RESTRICTED}; {login.UNRESTRICT}")
+    if can_lapse:
+        complain(f"warning: {login.INACTIVITY}; {login.exemption(cloud, admin.user_id)}")
+
+    secret, old_key = password_ref(plane)
+    if credential.needs_document(cloud, admin):
+        entry = replace(clouds.Cloud.of(plane), auth_url=update.external.get("authURL", plane.auth_url))
+        key, value = clouds.DOCUMENT, credential.document(entry, cloud, admin)
+    else:
+        key = "password" if has_whole_file(plane) else old_key
+        value = cloud.auth["password"]
+    update.store(secret, key, value)
+    update.admin = {"userName": admin.user, "projectName": admin.project}
+    if key != old_key:
+        update.admin["passwordSecretRef"] = {"name": secret, "key": key}
+        await _keep_ca(update, management, plane)
+
+
+async def _keep_ca(update: _Update, management: Cluster, plane: ControlPlane) -> None:
+    """Names the CA that is stored beside a `clouds.yaml`, because it is not read beside a password."""
+    secret, _ = password_ref(plane)
+    _, bundle = plane.keystone_bundle
+    if has_whole_file(plane) and not bundle.name and await _stored(management, plane, clouds.CACERT):
+        update.external["caBundleSecretRef"] = {"name": secret, "key": clouds.CACERT}
+
+
+async def _set_documents_url(update: _Update, management: Cluster, plane: ControlPlane) -> None:
+    secret, key = password_ref(plane)
+    text = await _stored(management, plane, key)
+    update.store(secret, key, credential.with_auth_url(text, plane.cloud_name, update.external["authURL"]))
+
+
+def _set_ca(update: _Update, plane: ControlPlane, path: str) -> None:
+    authority.check(path)
+    pem = authority.whole(path, "--cacert").pem
+    _, bundle = plane.keystone_bundle
+    if bundle.name:
+        update.store(bundle.name, bundle.key or "ca.crt", pem)
+    else:
+        secret, _ = password_ref(plane)
+        update.store(secret, clouds.CACERT, pem)
+        update.external["caBundleSecretRef"] = {"name": secret, "key": clouds.CACERT}
+
+
+async def _stored(management: Cluster, plane: ControlPlane, key: str) -> str:
+    """Returns a value of the Secret with the admin credential, or "" if it is missing."""
+    name, _ = password_ref(plane)
+    secret = await management.get(SECRET, plane.namespace, name) or {}
+    return b64decode((secret.get("data") or {}).get(key, "")).decode()
+
+
+async def _write(management: Cluster, plane: Object, update: _Update, *, dry_run: bool) -> list[str]:
+    """Writes the values that differ, Secrets first. Returns a description of each changed object."""
+    namespace, name = plane["metadata"]["namespace"], plane["metadata"]["name"]
+    spec = plane["spec"]
+    external = _differing(update.external, spec["services"]["keystone"].get("external"))
+    admin = _differing(update.admin, (spec.get("korc") or {}).get("adminCredential"))
+    patch: Object = {}
+    if external:
+        patch["services"] = {"keystone": {"external": external}}
+    if admin:
+        patch["korc"] = {"adminCredential": admin}
+    if patch:  # a rejected value must not leave the Secrets changed
+        await management.patch(CONTROL_PLANE, namespace, name, {"spec": patch}, dry_run=True)
+
+    changes = []
+    for secret, values in update.secrets.items():
+        if keys := await _write_secret(management, namespace, secret, values, dry_run=dry_run):
+            changes.append(f"Secret {namespace}/{secret}: updated {', '.join(keys)}")
+    if patch:
+        await management.patch(CONTROL_PLANE, namespace, name, {"spec": patch}, dry_run=dry_run)
+        _warn_if_managed(f"ControlPlane {namespace}/{name}", plane)
+        changes.append(f"ControlPlane {namespace}/{name}: updated {', '.join([*external, *admin])}")
+    return changes
+
+
+async def _write_secret(
+    management: Cluster, namespace: str, name: str, values: dict[str, str], *, dry_run: bool
+) -> list[str]:
+    """Sets these keys, and keeps the Secret's other keys. Returns the keys that have changed."""
+    encoded = {key: b64encode(value.encode()).decode() for key, value in values.items()}
+    secret = await management.get(SECRET, namespace, name)
+    if secret is None:
+        if not dry_run:
+            await management.create(SECRET, {"metadata": {"name": name, "namespace": namespace}, "data": encoded})
+        return list(encoded)
+    changed = _differing(encoded, secret.get("data"))
+    if changed:
+        body = {"metadata": {"uid": secret["metadata"]["uid"]}, "data": changed}
+        await management.patch(SECRET, namespace, name, body, dry_run=dry_run)
+        _warn_if_managed(f"Secret {namespace}/{name}", secret)
+    return list(changed)
+
+
+def _differing(wanted: Object, current: Object | None) -> Object:
+    return {key: value for key, value in wanted.items() if (current or {}).get(key) != value}
+
+
+def _warn_if_managed(title: str, changed: Object) -> None:
+    if tool := live.managing_tool(changed):
+        complain(f"warning: {tool} manages {title}, and will undo this change. Make it in the source too")
