@@ -10,7 +10,7 @@ from worker.cli import lookup
 from worker.cli.arguments import Goal, OrderName, Selection
 from worker.cli.doctor.plane import planes
 from worker.cli.errors import NotDone
-from worker.cli.explain.remedies import remedy
+from worker.cli.explain.remedies import chapters, remedy
 from worker.cli.listing import selecting
 from worker.cli.orders import Listed, Unread
 from worker.cli.plane import assign
@@ -18,6 +18,7 @@ from worker.cli.plane.consents import Change, Effect
 from worker.cli.waiting import wait
 from workflows.api.controlplane import ControlPlane
 from workflows.api.requests import ROTATE
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 
@@ -83,3 +84,14 @@ def test_assignment_without_a_role_is_warned_of():
 def test_doctor_warns_of_an_auth_url_without_its_version(path, warnings):
     keystone = {"mode": "External", "external": {"authURL": f"https://keystone.example.org{path}"}}
     assert len(planes._unversioned_address(plane_with(services={"keystone": keystone}))) == warnings
+
+
+def test_advice_for_an_order_on_a_target_cluster_names_that_cluster():
+    ref = OrderRef.parse("KeystoneApplicationCredential:shop/app@edge-1")
+    advice = remedy(ref.kind, "CredentialReady", "CredentialFailed").for_order(ref)
+    assert "c5c3-orders rotate ksuser/NAME -n shop --cluster edge-1`" in advice
+
+
+def test_no_advice_replaces_a_live_control_plane_or_applies_a_raw_manifest():
+    texts = [entry.help for chapter in chapters() for table in chapter.tables for entry in table.reasons.values()]
+    assert [text for text in texts if "plane init" in text or "kubectl apply" in text] == []

@@ -16,10 +16,10 @@ from workflows.reconcile.order import OrderRef
 PLACEHOLDERS = {
     "order": "ORDER",
     "namespace": "ORDER_NAMESPACE",
+    "scope": "-n ORDER_NAMESPACE",
     "place": "PLACE",
     "plane": "PLANE",
     "plane_namespace": "PLANE_NAMESPACE",
-    "files": "$(c5c3-orders files)",
 }
 """The names that a remedy may have in braces, and what stands for each while its value is unknown."""
 
@@ -48,12 +48,14 @@ class Remedy:
             "order": ref.workflow_id,
             "namespace": ref.namespace,
             "place": f"{ref.namespace}@{ref.cluster}" if ref.cluster else ref.namespace,
-            "files": str(FILES),
         }
         if plane:
             values["plane"] = plane
             values["plane_namespace"] = plane.partition("/")[0]
-        text = self.help.format_map(PLACEHOLDERS | {name: shlex.quote(value) for name, value in values.items()})
+        quoted = {name: shlex.quote(value) for name, value in values.items()}
+        # Without the cluster, a command would act on a namespace of the same name on the management cluster.
+        quoted["scope"] = shlex.join(["-n", ref.namespace, *(["--cluster", ref.cluster] if ref.cluster else [])])
+        text = self.help.format_map(PLACEHOLDERS | quoted)
         if self.see:
             text += f" See {FILES / 'docs' / self.see.partition('#')[0]}"
         return text

@@ -2,7 +2,7 @@
 # `python -m docs.generate` writes them into docs/reasons.md. `Remedy` in remedies.py describes a reason's fields.
 #
 # Each entry is a chapter for some kinds. A chapter without `kinds`, or a table without `conditions`, is for all of them.
-# A remedy may have the placeholders {order}, {namespace}, {place}, {plane}, {plane_namespace} and {files}.
+# A remedy may have the placeholders {order}, {namespace}, {scope}, {place}, {plane} and {plane_namespace}.
 
 # All kinds
 - tables:
@@ -32,16 +32,17 @@
         AccessRevoked:
           meaning: The platform team has revoked the namespace's access.
           who: platform
-          help: To give the access back, run `c5c3-orders revoke {place} --undo`.
+          help: To give the access back, run `c5c3-orders revoke {place} --plane {plane} --undo`.
         ControlPlaneNotFound:
           meaning: >-
             The ControlPlane that the order names does not exist. On a target cluster, the reason is
             `NamespaceNotAssigned` instead.
           who: tenant
           help: >-
-            Compare `spec.controlPlaneRef` with the name and namespace that the platform team gave you. Without
-            `controlPlaneRef.namespace`, the plane is looked up in the order's own namespace. The field is immutable, so
-            delete the order and create it again to correct it.
+            If the order was Ready before, keep it, and ask the platform team to restore the ControlPlane. Otherwise
+            compare `spec.controlPlaneRef` with the name and namespace that they gave you. Without
+            `controlPlaneRef.namespace`, the ControlPlane is looked up in the order's own namespace. The field is
+            immutable, so delete the order and create it again to correct it.
 
 - kinds:
     - KeystoneProject
@@ -125,8 +126,9 @@
             K-ORC tries again.
           who: platform
           help: >-
-            The worker probably lacks an RBAC rule, which `c5c3-orders doctor` names. Upgrade the chart with
-            `rbac.create=true`. Without Helm, run `kubectl apply --server-side -f {files}/deploy/rbac/management.yaml`.
+            The worker probably lacks an RBAC rule, which `c5c3-orders doctor` names. Add `rbac.create: true` to your
+            values and upgrade the chart. Without Helm, repeat `c5c3-orders install` with the options that you installed
+            with.
 
 - kinds: [KeystoneProject]
   tables:
@@ -174,21 +176,25 @@
             order's children.
           who: platform
           help: >-
-            Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. A failed request is retried by itself. If
-            the message names an object that this order did not create, delete that object if nobody needs it, or have
-            the tenant order under another name.
+            Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. A failed request is retried automatically.
+            If the message names an object that this order did not create, have the tenant order under another name.
+            Deleting that object would also delete the resource that it manages.
         ReferencedByRoleAssignments: &referenced-by-role-assignments
           meaning: The deletion waits, because KeystoneRoleAssignments still refer to this order.
           who: tenant
           help: >-
-            Delete the listed orders. If one is being deleted already, `c5c3-orders explain` for that order shows what
-            it waits for.
+            To finish the deletion, delete the listed orders. If one is already being deleted, `c5c3-orders explain` for
+            that order shows what it waits for. If the deletion was a mistake and the listed orders are not being
+            deleted, you can undo it.
+          see: how-to/deletions.md#undo-a-blocked-deletion
         ReferencedByApplicationCredentials: &referenced-by-application-credentials
           meaning: The deletion waits, because KeystoneApplicationCredentials still refer to this order.
           who: tenant
           help: >-
-            Delete the listed orders. If one is being deleted already, `c5c3-orders explain` for that order shows what
-            it waits for.
+            To finish the deletion, delete the listed orders. If one is already being deleted, `c5c3-orders explain` for
+            that order shows what it waits for. If the deletion was a mistake and the listed orders are not being
+            deleted, you can undo it.
+          see: how-to/deletions.md#undo-a-blocked-deletion
 
 - kinds: [KeystoneUser]
   tables:
@@ -256,7 +262,7 @@
         WaitingForProject: &waiting-for-project
           meaning: The KeystoneProject that this order refers to is not Ready yet.
           who: tenant
-          help: If this lasts, run `c5c3-orders list ksproj -n {namespace}`, and look up the project's reason.
+          help: If this lasts, run `c5c3-orders list ksproj {scope}`, and look up the project's reason.
         NoRoleOnProject:
           meaning: The user has no role on the project that `spec.secret.projectRef` names.
           who: tenant
@@ -348,7 +354,10 @@
             The deletion waits, because KeystoneApplicationCredentials need this role. It is the user's last role on the
             project, or they were deleted less than ten minutes ago.
           who: tenant
-          help: Unless the listed orders are being deleted, delete them, or order another role for the user and project.
+          help: >-
+            Unless the listed orders are being deleted, delete them, or order another role for the user and project. If
+            the deletion was a mistake, you can undo it instead.
+          see: how-to/deletions.md#undo-a-blocked-deletion
 
 - kinds: [KeystoneApplicationCredential]
   tables:
@@ -361,8 +370,8 @@
           meaning: The user has no role on the project.
           who: tenant
           help: >-
-            Create a KeystoneRoleAssignment for this user and project. If there is one, `c5c3-orders list ksrole -n
-            {namespace}` shows why it is not Ready.
+            Create a KeystoneRoleAssignment for this user and project. If there is one,
+            `c5c3-orders list ksrole {scope}` shows why it is not Ready.
         RoleNotAllowed:
           meaning: >-
             The user has a role on the project that the plane no longer allows, and a new credential would get it.
@@ -389,9 +398,9 @@
             used, or a replaced credential is not revoked after three minutes.
           who: tenant
           help: >-
-            If the message names `spec.roles` or `spec.accessRules`, follow it; the order then goes on by itself.
-            If Keystone refuses the login, give the KeystoneUser a new password: `c5c3-orders rotate ksuser/NAME -n
-            {namespace}`. If it gives another cause for refusing the next credential, correct that field, and raise
+            If the message names `spec.roles` or `spec.accessRules`, follow it; the order then continues automatically.
+            If Keystone rejects the user's password, give the KeystoneUser a new one: `c5c3-orders rotate ksuser/NAME
+            {scope}`. If Keystone gives another cause for rejecting the next credential, correct that field, and raise
             `spec.credentialGeneration`. If the user is disabled, or a revocation is stuck, ask the platform team.
         CredentialError: *error
     - conditions: [DeliveryReady]
@@ -424,7 +433,7 @@
         WaitingForUser:
           meaning: The KeystoneUser that this order refers to is not ready yet, or is getting a new password.
           who: tenant
-          help: If this lasts, run `c5c3-orders list ksuser -n {namespace}`, and look up the user's reason.
+          help: If this lasts, run `c5c3-orders list ksuser {scope}`, and look up the user's reason.
         WaitingForProject: *waiting-for-project
 
 # Delivery of KeystoneUser and KeystoneApplicationCredential
@@ -516,8 +525,9 @@
           help: >-
             If the message has an `openstack` command, run it as Keystone's administrator. If K-ORC has given up, remove
             the cause that it quotes. Then run `c5c3-orders resync {order}`. If the reason stays, the tenant removes the
-            endpoint, or a KeystoneService's whole `spec.catalog`, waits until the order is Ready, and puts it back. A
-            KeystoneCatalogEntry can also be deleted and created again.
+            endpoint, or a KeystoneService's whole `spec.catalog`, waits until the order is Ready, and restores it. An
+            order without an account can be deleted and created again instead. Removing the catalog or the order deletes
+            the service, also an adopted one.
         CatalogError: *error
     - conditions: [AccountReady]
       reasons:
@@ -554,8 +564,9 @@
           who: platform
           help: >-
             Undo the change in Keystone that the message names, or remove the cause that K-ORC quotes, and run
-            `c5c3-orders rotate {order}`. If the reason stays, the tenant removes `spec.account`, waits for
-            `AccountNotDeclared`, and puts it back. That creates a new user.
+            `c5c3-orders rotate {order}`. If the reason stays, the account has to be replaced: the tenant removes
+            `spec.account` and `spec.secret`, waits for `AccountNotDeclared`, and restores them, or recreates an order
+            that has no catalog. That deletes the user, and also the project if the order created it.
         SecretInUse: *secret-in-use
         ServiceAccountError: *error
 
@@ -567,16 +578,17 @@
           meaning: The plane issues no database credentials. The message says why.
           who: tenant
           help: >-
-            Ask your platform team which ControlPlane offers databases. Then delete this order, and create it again with
-            that plane in `spec.controlPlaneRef`.
+            If the order was Ready before, keep it, and ask your platform team to repair the ControlPlane. Otherwise ask
+            them which ControlPlane offers databases, delete this order, and create it again with that one in
+            `spec.controlPlaneRef`.
         WaitingForDBCredentials:
           meaning: OpenBao has not been set up for the plane's MariaDB yet.
           who: platform
           help: >-
-            Run `c5c3-orders openbao setup-database-tenant {plane_namespace} NAME --kubeconfig FILE
-            --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE` with the plane's name. If the plane
-            has no condition `DBCredentialsReady` at all, serve its namespace: `run --serve`, the chart's
-            `planes.serve`, or `C5C3_SERVE_PLANES`.
+            Run `c5c3-orders openbao setup-database-tenant {plane_namespace} NAME --kubeconfig FILE --url OPENBAO_URL
+            --ca FILE --cert FILE --key FILE --token-file FILE` with the ControlPlane's name, and with any `--address`
+            and `--server-address` that you used before. If the ControlPlane has no condition `DBCredentialsReady` at
+            all, add its namespace to `run --serve`, the chart's `planes.serve`, or `C5C3_SERVE_PLANES`.
           see: how-to/databases-and-vhosts.md#2-connect-openbao-to-the-mariadb
           in_message: true
         TargetClusterUnavailable:
@@ -693,9 +705,9 @@
           meaning: The plane has no message bus.
           who: platform
           help: >-
-            Name a RabbitmqCluster in `spec.infrastructure.messaging.clusterRef` of the ControlPlane. A plane with an
-            external Keystone cannot have that field, so offer vhosts on a second plane. The tenant then deletes the
-            order, and creates it again with that plane.
+            Name a RabbitmqCluster in `spec.infrastructure.messaging.clusterRef` of the ControlPlane. A ControlPlane
+            with an external Keystone cannot have that field, so offer vhosts on a second one. The tenant then deletes
+            the order, and creates it again with that ControlPlane.
         MessagingNotManaged:
           meaning: >-
             The plane uses a broker that is not a RabbitmqCluster, so the worker has no administrator's login for it.
@@ -832,19 +844,21 @@
         AmbiguousControlPlane:
           meaning: The namespace has several ControlPlanes, so it is unknown which one is meant.
           who: platform
-          help: Move all planes but one to namespaces of their own, and create the rotation again.
+          help: >-
+            Delete the rotation, and rotate the credential with CobaltCore. Do not move a ControlPlane that has orders,
+            because they cannot follow it.
         ControlPlaneListError:
           meaning: The worker could not list the ControlPlanes.
           who: platform
           help: >-
-            It probably lacks an RBAC rule, which `c5c3-orders doctor` names. Upgrade the chart with `rbac.create=true`.
-            Without Helm, run `kubectl apply --server-side -f {files}/deploy/rbac/management.yaml`.
+            It probably lacks an RBAC rule, which `c5c3-orders doctor` names. Add `rbac.create: true` to your values and
+            upgrade the chart. Without Helm, repeat `c5c3-orders install` with the options that you installed with.
         WaitingForApplicationCredential:
           meaning: The plane has no usable admin application credential.
           who: platform
           help: >-
-            Run `c5c3-orders explain` for the ControlPlane. If c5c3-orders serves the plane, it never has such a
-            credential: replace its login by changing its Secret, and delete the rotation.
+            Run `c5c3-orders explain` for the ControlPlane. If c5c3-orders manages it, it never has such a credential:
+            delete the rotation, and use `c5c3-orders plane update` with `--credential`.
         MissingKeystoneService:
           meaning: >-
             `spec.keystoneService` is missing.
@@ -855,7 +869,7 @@
           meaning: The KeystoneService does not exist in this namespace.
           who: tenant
           help: >-
-            Compare `spec.keystoneService` with the output of `c5c3-orders list kssvc -n {namespace}`, and correct it.
+            Compare `spec.keystoneService` with the output of `c5c3-orders list kssvc {scope}`, and correct it.
         NoAccountDeclared:
           meaning: The KeystoneService has no `spec.account`, so there is no password to rotate.
           who: tenant
@@ -864,8 +878,7 @@
           meaning: The KeystoneService's ControlPlane does not exist.
           who: tenant
           help: >-
-            Compare the KeystoneService's `spec.controlPlaneRef` with the name and namespace that the platform team gave
-            you. To correct it, delete the KeystoneService and create it again.
+            Look up the same reason on the KeystoneService. The rotation continues once its ControlPlane exists.
         NamespaceNotAllowed:
           meaning: The plane allows no KeystoneServices from this namespace.
           who: platform
@@ -904,15 +917,17 @@
         WaitingForCloudsYaml:
           meaning: The Secret with the admin's password or with the CA is missing, or lacks its key.
           who: platform
-          help: Create the Secret and key that the message names. `c5c3-orders plane init` prints the Secret.
+          help: >-
+            For the credential, run `c5c3-orders plane update {plane} --credential`, which reads it from your
+            `clouds.yaml` or `OS_*` variables. For the CA, run `c5c3-orders plane update {plane} --cacert FILE`.
         CloudsYamlError:
           meaning: >-
             A Secret with the admin's login was not made for this plane, is being deleted, or disagrees with the plane's
             spec.
           who: platform
           help: >-
-            Correct the field that the message names, or run its `kubectl` command. `c5c3-orders plane init` prints a
-            Secret and a plane that agree.
+            Correct the field that the message names, or run its command. `c5c3-orders plane update {plane}
+            --credential` writes your own credential with the ControlPlane's URL, region and interface.
         WaitingForKORC:
           meaning: K-ORC has not tried the login yet, or Keystone lacks the plane's domain.
           who: platform
@@ -925,30 +940,31 @@
             that could lock the admin out.
           who: platform
           help: >-
-            Correct the Secret that `spec.korc.adminCredential.passwordSecretRef` names. If the Secret is right and
-            Keystone accepts it again, run `c5c3-orders resync {order}`. If Keystone has disabled the user as inactive,
-            give it the option `ignore_user_inactivity` and enable it.
-          see: how-to/planes.md#the-admins-login
-          in_message: true
+            If the credential has changed, run `c5c3-orders plane update {plane} --credential`, which reads the new one
+            from your `clouds.yaml` or `OS_*` variables. If the Secret is right and Keystone accepts it again, run
+            `c5c3-orders resync {order}`. If Keystone has disabled the user as inactive, give it the option
+            `ignore_user_inactivity` and enable it.
+          see: how-to/planes.md#change-the-admin-credential
         CredentialDrift:
           meaning: Keystone accepts the login, but it lacks the role `admin`.
           who: platform
           help: >-
             Give the user the role `admin` on its project. An application credential keeps the roles that it was created
-            with, so create a new one, and put it into the Secret.
+            with, so create a new one, add it to your `clouds.yaml`, and run `c5c3-orders plane update {plane}
+            --credential --os-cloud NAME`.
         EndpointUnreachable:
           meaning: K-ORC has had no usable answer from Keystone for a minute. It is tried again.
           who: platform
           help: >-
-            Check `spec.services.keystone.external.authURL`, and that K-ORC's pod can resolve and reach it. If the
-            message has a 404, check the gateway in front of Keystone, and whether the admin's application credential
-            was deleted.
+            Check `spec.services.keystone.external.authURL`, and that K-ORC's pod can resolve and reach it. If Keystone
+            has moved, run `c5c3-orders plane update {plane} --auth-url URL`. If the message has a 404, check the
+            gateway in front of Keystone, and whether the admin's application credential was deleted.
         TLSVerificationFailed:
           meaning: K-ORC does not trust Keystone's certificate.
           who: platform
           help: >-
-            Put Keystone's CA into the Secret that `spec.services.keystone.external.caBundleSecretRef` names. If you
-            wrote the `clouds.yaml` yourself, put it into the key `cacert` beside that.
+            Run `c5c3-orders plane update {plane} --cacert FILE` with all CA certificates that Keystone needs, and then
+            restart K-ORC, which caches the previous ones.
         CatalogEndpointMismatch: &catalog-endpoint-mismatch
           meaning: Keystone's catalog has no identity endpoint with the plane's interface in the plane's region.
           who: platform
@@ -960,8 +976,8 @@
             `spec.korc.adminCredential.domainName` was changed, and the orders' resources are in the former domain.
           who: platform
           help: >-
-            Change the field back. To move to another domain, delete the plane's orders first, and then the object that
-            the message names.
+            Change the field back. A move to another domain requires deleting all orders of the ControlPlane, with their
+            users and projects, and then the object that the message names.
           in_message: true
         KeystoneMismatch:
           meaning: The login leads to another Keystone than the one that has the orders' resources.
@@ -979,8 +995,10 @@
           meaning: CobaltCore is running, and it serves all planes.
           who: platform
           help: >-
-            Scale CobaltCore's Deployment to zero. To leave the planes to it, remove `run --serve`, the chart's
-            `planes.serve`, or `C5C3_SERVE_PLANES`.
+            To leave the ControlPlanes to CobaltCore, remove `run --serve`, the chart's `planes.serve`, or
+            `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration, because stopping it also stops its
+            ControlPlanes from being reconciled.
+          see: how-to/migration.md
           in_message: true
     - conditions: [DBCredentialsReady]
       reasons:
@@ -1008,8 +1026,9 @@
           meaning: OpenBao does not answer, or has not been set up to reach the MariaDB.
           who: platform
           help: >-
-            Run `c5c3-orders openbao setup-database-tenant {namespace} NAME --kubeconfig FILE
-            --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE` with the plane's name, and then
+            Check that OpenBao is unsealed. If it is, run `c5c3-orders openbao setup-database-tenant {namespace} NAME
+            --kubeconfig FILE --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE` with the
+            ControlPlane's name, and with any `--address` and `--server-address` that you used before. Then run
             `c5c3-orders resync {order}`.
           see: how-to/databases-and-vhosts.md#2-connect-openbao-to-the-mariadb
         DatabaseCheckError:
@@ -1024,8 +1043,10 @@
           meaning: CobaltCore is running, and it serves all planes.
           who: platform
           help: >-
-            Scale CobaltCore's Deployment to zero. To leave the planes to it, remove `run --serve`, the chart's
-            `planes.serve`, or `C5C3_SERVE_PLANES`.
+            To leave the ControlPlanes to CobaltCore, remove `run --serve`, the chart's `planes.serve`, or
+            `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration, because stopping it also stops its
+            ControlPlanes from being reconciled.
+          see: how-to/migration.md
 
 # On an External plane
 - tables:
@@ -1035,14 +1056,14 @@
           meaning: Keystone has refused the plane's admin login.
           who: platform
           help: >-
-            Put a working login into the plane's Secret. `c5c3-orders plane init` prints one from the admin's
-            `clouds.yaml`.
+            Run `c5c3-orders plane update {plane} --credential`, which reads a working admin credential from your
+            `clouds.yaml` or `OS_*` variables, and changes nothing else.
         CredentialDrift:
           meaning: The plane's application credential lacks a permission that the request needs.
           who: platform
           help: >-
-            Create a new application credential with the role `admin` and without access rules, and put it into the
-            plane's Secret.
+            Create a new application credential with the role `admin` and without access rules, add it to your
+            `clouds.yaml`, and run `c5c3-orders plane update {plane} --credential --os-cloud NAME`.
         EndpointUnreachable:
           meaning: Nothing answers at Keystone's URL.
           who: platform
@@ -1053,6 +1074,6 @@
           meaning: K-ORC does not trust Keystone's certificate.
           who: platform
           help: >-
-            Put Keystone's CA into the Secret that the ControlPlane names in
-            `spec.services.keystone.external.caBundleSecretRef`.
+            Run `c5c3-orders plane update {plane} --cacert FILE` with all CA certificates that Keystone needs, and then
+            restart K-ORC, which caches the previous ones.
         CatalogEndpointMismatch: *catalog-endpoint-mismatch
