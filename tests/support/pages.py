@@ -47,6 +47,19 @@ def blocks(page: Path, language: str) -> list[Block]:
     return [block for block in _all_blocks(page) if block.language == language]
 
 
+def blocks_under(page: Path, heading: str, language: str) -> list[Block]:
+    """Returns the blocks between this heading and the next one of any level."""
+    lines = page.read_text().splitlines()
+    headings = [number for number, line in enumerate(lines, 1) if re.match(r"#{2,} ", line)]
+    (first,) = [number for number in headings if lines[number - 1].lstrip("# ") == heading]
+    end = min((number for number in headings if number > first), default=len(lines) + 1)
+    return [block for block in blocks(page, language) if first < block.line < end]
+
+
+def commands_under(page: Path, heading: str) -> list[str]:
+    return [block.text for block in blocks_under(page, heading, "sh")]
+
+
 def steps(page: Path) -> list[Block]:
     """Returns the `sh` blocks that a reader runs.
 

@@ -14,6 +14,7 @@ import signal
 import subprocess
 import sys
 import sysconfig
+from base64 import b64decode
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 
@@ -33,7 +34,7 @@ from tests.support.audit import Audit, writes
 from tests.support.command_line import Output, closed_port, failed, found
 from tests.support.deploy.helm import PRODUCT, merged
 from tests.support.deploy.installed import SYSTEM, Installed
-from tests.support.pages import blocks
+from tests.support.pages import blocks, commands_under
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.fixtures import instance
 from tests.support.stack.people import editor
@@ -46,7 +47,8 @@ pytestmark = pytest.mark.timeout(1200)
 PAGE = ROOT / "docs" / "tutorials" / "platform.md"
 INSTALL = ROOT / "docs" / "how-to" / "install.md"
 PREPARE, START, *CONNECT_AND_ORDER, SAVE, LOG_IN, DELETE_TEAM, DELETE_PLANE = blocks(PAGE, "sh")
-(UNINSTALL,) = [block for block in blocks(ROOT / "docs" / "how-to" / "run.md", "sh") if "kubectl delete" in block.text]
+UNINSTALL = ROOT / "docs" / "how-to" / "uninstall.md"
+(REMOVE_CRDS,) = commands_under(UNINSTALL, "Remove the CRDs")
 CRDS = "customresourcedefinitions.apiextensions.k8s.io"
 KORC_CREDENTIALS = "applicationcredentials.openstack.k-orc.cloud"
 REGION = "West"
@@ -98,6 +100,8 @@ class Person:
             yield shell
             refusal = await shell.run("! kubectl delete namespace my-cloud")
             assert "Delete the orders of its ControlPlane first" in refusal
+            for crd in ("keystoneprojects.c5c3.io", "users.openstack.k-orc.cloud"):
+                assert f"deleting the CRD {crd} would" in await shell.run(f"! kubectl delete crd {crd}")
             await shell.follow([SAVE, DELETE_TEAM, DELETE_PLANE])
         api = self.stage.keystone
         assert await api.users(name="books-owner") == await api.projects(name="books") == []
@@ -234,7 +238,7 @@ async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_
             await until(lambda: stage.keystone.login_with(old, "books"), lambda token: token is None)
             await shell.run("c5c3-orders wait --all -n books --timeout 2m")
             await logs_in(stage, shell)
-            await shell.run(f"! ({UNINSTALL.text})")  # it refuses while there are orders
+            await shell.run(f"! ({REMOVE_CRDS})")  # it refuses while there are orders
         assert second.process.returncode == 0
 
 
@@ -319,11 +323,42 @@ async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_oth
         await product.end()
 
 
+@pytest.mark.prove
+async def test_uninstall_without_helm_keeps_a_tenant_and_a_later_uninstall_deletes_it(person, tmp_path):
+    stage = person.stage
+    pause, _, unprotect, orphan, delete_plane = commands_under(UNINSTALL, "Keep the tenants' resources")
+    *delete_everything, _ = commands_under(UNINSTALL, "Delete the tenants' resources")
+    install = PREPARE.text.replace("--server-side", "--server-side --force-conflicts")
+    install += "kubectl wait crd --all --for=condition=Established && kubectl api-resources"
+    order = [replace(step, output=None) for step in CONNECT_AND_ORDER]
+    async with administrator(stage) as admin:
+        shell = person.shell(OS_CLIENT_CONFIG_FILE=saved(tmp_path, admin=admin.cloud(region_name=REGION)))
+        await shell.run(install)
+        async with person.running() as run:
+            await run.ready()
+            await shell.follow(order)
+            await shell.run(pause)
+        (user,) = await stage.keystone.users(name="books-owner")
+        await shell.run("\n".join((unprotect, orphan, delete_plane, REMOVE_CRDS)))
+        assert "c5c3" not in await shell.run("kubectl get crd -o name")
+        kept = await shell.run("kubectl -n books get secret books-credentials -o jsonpath='{.data.clouds\\.yaml}'")
+        assert (await stage.keystone.login_with(b64decode(kept).decode(), "books"))["user"]["id"] == user["id"]
+
+        await shell.run(install)
+        async with person.running() as run:
+            await run.ready()
+            await shell.follow(order)
+            assert await stage.keystone.users(name="books-owner") == [user]
+            await shell.run("\n".join(delete_everything))
+        await shell.run(f"{REMOVE_CRDS}kubectl delete namespace books")
+    assert await stage.keystone.users(name="books-owner") == []
+
+
 async def test_the_pages_uninstall_leaves_only_the_idle_policy(person):
     shell = person.shell()
     await shell.run(PREPARE.text.replace("--server-side", "--server-side --force-conflicts"))
     await shell.run("kubectl wait crd --all --for=condition=Established && kubectl api-resources")
-    await shell.run(UNINSTALL.text)
+    await shell.run(REMOVE_CRDS)
     kinds = "crd,clusterrole,clusterrolebinding,validatingadmissionpolicy,validatingadmissionpolicybinding,namespace"
     left = [name for name in (await shell.run(f"kubectl get {kinds} -o name")).split() if "c5c3" in name]
     assert [name.partition("/")[2] for name in left] == ["plane-namespaces.c5c3.io"] * 2

@@ -7,6 +7,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
 
+import yaml
+
 from deploy.local import kube
 from tests.support.stack.databases import Database
 from tests.support.stack.entries import catalog_entries
@@ -77,7 +79,8 @@ async def works(order: Placed, values: Values) -> bool:
         return await order.logs_in(values)
     if isinstance(order, Vhost):
         return await opens(values["transport_url"])
-    return await order.stage.keystone.login_with(values["clouds.yaml"]) is not None
+    (cloud,) = yaml.safe_load(values["clouds.yaml"])["clouds"]
+    return await order.stage.keystone.login_with(values["clouds.yaml"], cloud) is not None
 
 
 async def keystone_ids(stage: Stage) -> set[tuple[object, ...]]:

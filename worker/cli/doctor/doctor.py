@@ -130,12 +130,16 @@ async def _clusters(
     # Planes have checks of their own.
     registry = Registry(*(workflow for workflow in reach.registry.workflows if workflow.kind.resource != CONTROL_PLANE))
     listed = await orders.listed(clusters, list(registry.resources.values()), None, "all")
+    stranded = await deletions.without_namespace(clusters, registry, listed.orders)
+    listed = deletions.with_stranded_marked(listed, stranded)
+    # Nothing can be created in a namespace that is gone, so its orders need no store.
+    served = [order for order in listed.orders if (order.namespace, order.ref.cluster) not in stranded]
     by_area = await asyncio.gather(
         guarded("management", management.checks(clusters.management, reach.settings, registry, listed.orders)),
         guarded("rights", _rights(clusters.management, reach, account, caller, standalone)),
         guarded("rights", aggregation.checks(clusters.management)),
         guarded("targets", targets.checks(clusters, registry)),
-        guarded("planes", planes.checks(clusters, listed.orders)),
+        guarded("planes", planes.checks(clusters, served)),
         guarded("orders", leftovers.children(clusters, registry)),
         guarded("orders", ready_orders.shared_types(clusters.management, listed.orders)),
         guarded("orders", lockouts.checks(clusters.management)),
@@ -149,9 +153,7 @@ async def _clusters(
         checks += registered_twice
     checks += _unread(listed)
     checks += waits.checks(listed.orders, registry)
-    stranded = await deletions.without_namespace(clusters, registry, listed.orders)
     checks += deletions.force_deleted(stranded)
-    listed = deletions.with_stranded_marked(listed, stranded)
     if listed.answered:
         checks += deletions.stuck(listed.orders, stuck_after)
     return listed, checks
