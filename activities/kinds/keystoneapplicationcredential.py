@@ -18,7 +18,7 @@ from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
-from workflows.api.rotation import CredentialStatus
+from workflows.api.rotation import DELIVERED_EXPIRY, CredentialStatus
 from workflows.children.removal import Removing
 from workflows.delivery import backup
 from workflows.delivery.overlap import VALUE
@@ -68,10 +68,10 @@ async def deliver_credential(ctx: StepContext) -> Decision:
     values = clouds.credential_login(consumer.cloud, status.id, secret)
     additional = consumer.additional(values)
     decision = await deliver(ctx, decide.LAYOUT, values, additional)
-    refused = unreadable(additional)
-    if refused and decision.verdict.status:
-        return replace(decision, verdict=refused)
-    return decision
+    if not decision.verdict.status:
+        return decision
+    verdict = unreadable(additional) or decision.verdict
+    return replace(decision, verdict=verdict, fields={**decision.fields, DELIVERED_EXPIRY: None})
 
 
 @implements(kind.REVOKE)

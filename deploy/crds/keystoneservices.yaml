@@ -457,6 +457,12 @@ spec:
                             When the current credential expires in Keystone. Absent if it was created without a schedule.
                           type: string
                           format: date-time
+                        deliveredCredentialExpiresAt:
+                          description: >-
+                            When the credential in the Secret expires. Present only while the Secret still contains an older
+                            credential than the current one.
+                          type: string
+                          format: date-time
                         lastRotation:
                           description: When the current credential came into use.
                           type: string

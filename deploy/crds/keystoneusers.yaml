@@ -228,6 +228,10 @@ spec:
                   description: The number of the current password. It starts at 1 and rises with each rotation.
                   type: integer
                   format: int64
+                passwordExpiresAt:
+                  description: When Keystone stops accepting the password. Absent if it does not expire.
+                  type: string
+                  format: date-time
                 lastPasswordRotation:
                   description: When the password was last set.
                   type: string

@@ -201,6 +201,11 @@ class Lockout(Model):
         cluster = f" --cluster {self.cluster}" if self.cluster else ""
         return f"c5c3-orders revoke {self.namespace}{cluster} --undo"
 
+    def revokes(self, plane_namespace: str, namespace: str, cluster: str) -> bool:
+        """True if the access of an order in this place is revoked. A frozen order's status does not report that."""
+        place = (self.plane_namespace, self.namespace, self.cluster)
+        return self.closed and place == (plane_namespace, namespace, cluster)
+
     def lease(self) -> dict[str, Any]:
         """Returns the Lease with this request. As a merge patch, it replaces the request of an existing Lease."""
         request = self.model_dump_json(by_alias=True, include=_REQUESTED)

@@ -1,8 +1,9 @@
-"""The `rotation` block of a spec, and the status fields of an application credential."""
+"""The `rotation` block of a spec, the status fields of an application credential, and a credential's lifetime."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Annotated, Any
 
@@ -13,6 +14,11 @@ from workflows.api.meta import Model
 from workflows.api.requests import LiveCredential
 
 _GO_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
+
+DELIVERED_EXPIRY = "deliveredCredentialExpiresAt"
+"""The status field that a successful delivery removes."""
+
+_NOTICE_WITHOUT_SCHEDULE = timedelta(hours=24)
 
 _REMAINING_ACCESS = (
     "Tokens of the old credential may work until the caches of Keystone and the services expire, by default within"
@@ -55,12 +61,33 @@ class Schedule(Model):
         return last + self.interval
 
 
+@dataclass(frozen=True, kw_only=True)
+class Lifetime:
+    """When the credential in an order's Secret expires, and by when a healthy order begins to replace it."""
+
+    expires_at: datetime
+    replace_at: datetime
+
+
+def password_lifetime(expires_at: datetime | None, next_rotation: datetime | None) -> Lifetime | None:
+    """Returns the lifetime of a Keystone password, or None if Keystone does not let it expire."""
+    if expires_at is None:
+        return None
+    # Without a schedule, a person has to request the rotation.
+    return Lifetime(expires_at=expires_at, replace_at=next_rotation or expires_at - _NOTICE_WITHOUT_SCHEDULE)
+
+
 class CredentialStatus(Model):
-    """The live application credential, and the previous one during its grace period."""
+    """The live application credential, and the previous one during its grace period.
+
+    The status switches to a new credential before that is delivered. Until then, `delivered_expires_at` has the expiry
+    of the older credential that is still in the Secret.
+    """
 
     id: str | None = Field(None, alias="credentialID")
     generation: int | None = Field(None, alias="credentialGeneration")
     expires_at: Time | None = Field(None, alias="credentialExpiresAt")
+    delivered_expires_at: Time | None = Field(None, alias="deliveredCredentialExpiresAt")
     last_rotation: Time | None = None
     next_rotation: Time | None = None
     previous_id: str | None = Field(None, alias="previousCredentialID")
@@ -75,6 +102,16 @@ class CredentialStatus(Model):
             waits=bool(self.previous_generation),
             caveat=_REMAINING_ACCESS,
         )
+
+    def lifetime(self, schedule: Schedule) -> Lifetime | None:
+        """Returns the lifetime of the credential in the delivered Secret, or None if it does not expire."""
+        expires_at = self.delivered_expires_at or self.expires_at
+        if expires_at is None:
+            return None
+        replace_at = expires_at - schedule.grace_period
+        if self.previous_delete_at and not self.delivered_expires_at:
+            replace_at = max(replace_at, self.previous_delete_at)  # a rotation waits for a running grace period
+        return Lifetime(expires_at=expires_at, replace_at=replace_at)
 
 
 def live_credential_id(status: Mapping[str, Any]) -> str | None:

@@ -15,6 +15,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.meta import Model
 from workflows.api.requests import LiveCredential
+from workflows.api.rotation import Lifetime
 from workflows.children.controller import Keeps
 from workflows.children.declared import Beside, Children
 from workflows.children.manifests import plain_marks
@@ -76,6 +77,7 @@ class OrderKind:
     removal     None if a deletion leaves everything as it is. The orders then get no finalizer and no teardown
     rotation    None if the kind does not have the update `rotate`
     credential  the live credential, given spec and status. None if the kind has nothing to rotate
+    lifetime    that of the delivered credential, given spec and status. None if the kind delivers nothing that expires
     cutoffs     how `revoke` ends the access that an order gives
     """
 
@@ -92,6 +94,7 @@ class OrderKind:
     removal: Removal | None
     rotation: Rotation | None = None
     credential: Callable[[Spec, Mapping[str, Any]], LiveCredential] | None = None
+    lifetime: Callable[[Spec, Mapping[str, Any]], Lifetime | None] | None = None
     cutoffs: tuple[Cutoff, ...] = ()
 
     def __post_init__(self) -> None:

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
+from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.api.rotation import CredentialStatus
+from workflows.api.rotation import CredentialStatus, Lifetime, Schedule
 from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, requested
 from workflows.children.state import Phase
@@ -172,6 +173,14 @@ def series(
         creation_blocker=_creation_blocker(inputs, bound),
         restriction=Restriction(spec.roles, spec.access_rules, inputs.order.generation),
     )
+
+
+def lifetime(spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | None:
+    """Returns the lifetime of the delivered credential. None before the first delivery, or if it does not expire."""
+    credential = CredentialStatus.model_validate(status)
+    if not status.get("secretName") and credential.delivered_expires_at is None:
+        return None
+    return credential.lifetime(Schedule.model_validate(spec.get("rotation") or {}))
 
 
 def is_inspected(child: Child, prefix: str) -> bool:

@@ -98,5 +98,6 @@ KIND = OrderKind(
     ),
     rotation=ROTATION,
     credential=lambda _spec, status: CredentialStatus.model_validate(status).live(),
+    lifetime=decide.lifetime,
     cutoffs=(REVOKE_CREDENTIALS,),
 )

@@ -75,5 +75,6 @@ KIND = OrderKind(
     ),
     rotation=ROTATION,
     credential=rotation.live_credential,
+    lifetime=rotation.lifetime,
     cutoffs=(DISABLE_USER, REVOKE_CREDENTIALS, WITHDRAW_ROLES, DISABLE_ENDPOINTS, DISABLE_PROJECT),
 )

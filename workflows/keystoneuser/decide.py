@@ -123,7 +123,7 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
     elif blocker := blocking([secret, user, applied]):
         decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
     else:
-        decision = _provisioned(order, status, live, delay, seen)
+        decision = _provisioned(order, status, delay, seen)
     return replace(decision, writes=writes, fields=status.model_dump(mode="json", by_alias=True))
 
 
@@ -154,6 +154,7 @@ def _status(order: UserOrder, live: Child | None, seen: Seen) -> KeystoneUserSta
     return KeystoneUserStatus(
         user_id=adoption.reported_id(live, manifests.user(order.children, order.name, 1), seen.ids) or None,
         password_generation=generation,
+        password_expires_at=korc.password_expiry(live) if live else None,
         last_password_rotation=last_rotation,
         next_password_rotation=next_rotation(order.spec.rotation, live, last_rotation),
     )
@@ -167,11 +168,8 @@ def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
     return Decision(verdict=not_ready(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
 
 
-def _provisioned(
-    order: UserOrder, status: KeystoneUserStatus, live: Child | None, delay: schedule.Delay | None, seen: Seen
-) -> Decision:
+def _provisioned(order: UserOrder, status: KeystoneUserStatus, delay: schedule.Delay | None, seen: Seen) -> Decision:
     waits = f"; the scheduled password rotation waits until {delay.until}" if delay else ""
-    expiry = korc.password_expiry(live) if live else None
     verdict = Verdict(
         type=reasons.USER_READY,
         status=True,
@@ -179,6 +177,6 @@ def _provisioned(
         message=f"User {order.name!r} exists in domain {order.children.plane.admin_domain!r} with password generation"
         f" {status.password_generation}{waits}.",
         requeue_after=delay.requeue_after if delay else None,
-        until=nearest(seen.now, status.next_password_rotation, expiry),
+        until=nearest(seen.now, status.next_password_rotation, status.password_expires_at),
     )
     return Decision(verdict=verdict, linger=delay is not None and delay.linger)

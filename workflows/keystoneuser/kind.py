@@ -58,5 +58,6 @@ KIND = OrderKind(
     ),
     rotation=ROTATION,
     credential=schedule.live_password,
+    lifetime=schedule.lifetime,
     cutoffs=(DISABLE_USER,),
 )

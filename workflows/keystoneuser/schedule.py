@@ -15,6 +15,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_USER
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.requests import LiveCredential
+from workflows.api.rotation import Lifetime, password_lifetime
 from workflows.children.manifests import Manifests, requested
 from workflows.declaration.references import Spec
 from workflows.delivery.backup import Delivery, decide_delivery
@@ -140,3 +141,11 @@ def live_password(_spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
     """
     generation = status.get("passwordGeneration") or 0
     return LiveCredential(generation=generation, revoked=generation - 1, caveat=passwords.SURVIVORS)
+
+
+def lifetime(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | None:
+    """Returns the lifetime of the delivered password. None before the first delivery, or if it does not expire."""
+    if not status.get("secretName"):
+        return None
+    user = KeystoneUserStatus.model_validate(status)
+    return password_lifetime(user.password_expires_at, user.next_password_rotation)

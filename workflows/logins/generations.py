@@ -15,11 +15,11 @@ import re
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
-from typing import Any
+from typing import Any, Self
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
-from workflows.api.rotation import whole_seconds
+from workflows.api.rotation import CredentialStatus, whole_seconds
 from workflows.children.manifests import requested, revoked
 from workflows.delivery.overlap import CREDENTIAL, RESTORED, VALUE, Overlap, Terms
 from workflows.keystone import korc
@@ -159,6 +159,22 @@ class Generations(Overlap):
 
     def expiry_of(self, number: int) -> datetime | None:
         return korc.credential_expiry(self.credentials[number])
+
+    def switched(self, number: int, at: datetime) -> Self:
+        # An expired credential is deleted before its successor is delivered, so its child cannot supply the date later.
+        outgoing = self.status.delivered_expires_at or self.status.expires_at
+        return super().switched(number, at)._with(delivered_expires_at=outgoing)
+
+    def reported(self) -> CredentialStatus:
+        return super().reported().model_copy(update={"delivered_expires_at": self._expiry_of_older_delivery})
+
+    @property
+    def _expiry_of_older_delivery(self) -> datetime | None:
+        """Returns the expiry of the credential in the delivered Secret, or None if that is the live one."""
+        for number in self.credentials:
+            if self.is_delivered(number):
+                return None if number == self.live else self.expiry_of(number)
+        return self.status.delivered_expires_at
 
     def failed(self, number: int) -> bool:
         return failed(self.credentials[number])

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import Any
 from urllib.parse import quote, urlencode
 
@@ -15,6 +16,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from workflows.api.requests import LiveCredential
+from workflows.api.rotation import Lifetime
 from workflows.api.secret import URL
 from workflows.delivery.address import Address
 from workflows.delivery.secret import WantedSecret, decide_secret
@@ -22,6 +24,7 @@ from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.schema import CHARACTER_SET
 from workflows.mariadbdatabase.servers import MAY_STAY_OPEN, is_replicated
+from workflows.mariadbdatabase.users import DEFAULT_TTL
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import mention
 from workflows.reconcile.times import parsed
@@ -196,6 +199,17 @@ def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Live
         revoked=_unix_time(status.get("credentialsRevokedUpTo") or ""),
         caveat=f"{connections} {_OBJECTS_STAY}",
         in_doubt=connections != _CLOSED_CONNECTIONS,
+    )
+
+
+def lifetime(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Lifetime | None:
+    """Returns the lifetime of the delivered credential, which is that of its lease in OpenBao."""
+    fetched_at = parsed(status.get("credentialsRefreshedAt") or "")
+    if fetched_at is None:
+        return None
+    return Lifetime(
+        expires_at=fetched_at + timedelta(seconds=DEFAULT_TTL),
+        replace_at=fetched_at + timedelta(hours=manifests.REFRESH_HOURS),
     )
 
 

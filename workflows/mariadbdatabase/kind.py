@@ -45,5 +45,6 @@ KIND = OrderKind(
         deletes="its database users, and with deletionPolicy: Delete also the schema and its data",
     ),
     credential=delivery.live_credential,
+    lifetime=delivery.lifetime,
     cutoffs=(DROP_USERS,),
 )

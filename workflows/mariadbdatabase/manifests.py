@@ -52,6 +52,9 @@ REVOKED = "c5c3.io/revoked-user"
 REPLACES = "c5c3.io/replaces"
 """Annotation of the ExternalSecret: the credential whose replacement was requested. Setting it causes one fetch."""
 
+REFRESH_HOURS = 24
+"""The interval at which External Secrets fetches a new credential."""
+
 REFRESH_PASSED_ON = "c5c3.io/refresh-passed-on-at"
 """Annotation of the ExternalSecret: when the order's annotation for a refresh has last caused a fetch."""
 
@@ -249,7 +252,7 @@ def external_secret(order: DatabaseOrder) -> Body:
         "name": credentials_name(order.ref),
     }
     spec = {
-        "refreshInterval": "24h",
+        "refreshInterval": f"{REFRESH_HOURS}h",
         "target": {
             "name": credentials_name(order.ref),
             "creationPolicy": "Owner",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 from activities.clients.kube.cluster import Object
@@ -26,8 +27,15 @@ from workflows.reconcile.verdict import not_ready
 @implements(kind.PUBLISH)
 async def publish_account(shared: StepContext) -> Decision:
     ctx = ServiceContext.of(shared)
+    decision = await publish(ctx)
+    credential = ctx.status.application_credential
+    if decision.verdict.status and credential is not None and credential.delivered_expires_at:
+        # The older credential has left the Secret, so its expiry no longer matters.
+        credential = credential.model_copy(update={"delivered_expires_at": None})
+        account = ctx.status.model_copy(update={"application_credential": credential})
+        decision = replace(decision, fields={"account": account.serialized()})
     return unknown.with_remarks(
-        await publish(ctx),
+        decision,
         unserved.describe_system_roles(ctx.account),
         unknown.describe(ctx.status.unknown_children or ()),
     )

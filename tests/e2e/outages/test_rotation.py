@@ -50,17 +50,19 @@ async def test_new_credentials_are_delivered_and_old_ones_revoked_only_after_the
     await tenant.ready()
     orders = (tenant.user, raised, credential)
     before = [await each.delivered() for each in orders]
+    first_expiry = (await credential.status())["credentialExpiresAt"]
     async with tenant.stage.without("external-secrets"):
         await tenant.user.backdate("lastPasswordRotation")
         await asyncio.gather(raised.edit(passwordGeneration=2), credential.edit(credentialGeneration=2))
         await tenant.user.wait_for_message("UserReady", "the scheduled password rotation waits until")
         await raised.reads("DeliveryReady", "BackupNotSynced")
         await credential.wait_for_message("CredentialReady", "the delivered Secret still holds it")
+        assert (await credential.status())["deliveredCredentialExpiresAt"] == first_expiry
         assert [await each.delivered() for each in orders] == before
         assert await tenant.user.logs_in()
         assert await credential.logs_in()
     await asyncio.gather(tenant.user.ready_with(passwordGeneration=2), raised.ready_with(passwordGeneration=2))
-    await credential.ready_with(credentialGeneration=2, previousCredentialID=None)
+    await credential.ready_with(credentialGeneration=2, previousCredentialID=None, deliveredCredentialExpiresAt=None)
     for order, old in zip(orders, before, strict=True):
         delivered = {key: value for key, value in (await order.delivered()).items() if key != "cacert"}
         assert delivered.items() <= (await order.stored() or {})["data"].items()

@@ -29,5 +29,6 @@ class KeystoneUserStatus(Model):
 
     user_id: str | None = Field(None, alias="userID")
     password_generation: int | None = None
+    password_expires_at: Time | None = None
     last_password_rotation: Time | None = None
     next_password_rotation: Time | None = None

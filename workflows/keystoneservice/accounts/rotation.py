@@ -14,7 +14,7 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.requests import LiveCredential
-from workflows.api.rotation import CredentialStatus
+from workflows.api.rotation import CredentialStatus, Lifetime, Schedule, password_lifetime
 from workflows.children.state import Phase
 from workflows.declaration.references import Spec
 from workflows.declaration.steps import NextRotation
@@ -26,7 +26,7 @@ from workflows.logins.condition import Reporting
 from workflows.logins.generations import Series
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.times import share
+from workflows.reconcile.times import parsed, share
 
 REPORTING = Reporting(
     reasons.ACCOUNT_READY,
@@ -113,6 +113,19 @@ def live_credential(spec: Spec, status: Mapping[str, Any]) -> LiveCredential:
     older_logins_ended = is_applied and account.application_credential is None
     revoked = generation - 1 if older_logins_ended else 0
     return LiveCredential(generation=generation, id=account.user_id, revoked=revoked, caveat=passwords.SURVIVORS)
+
+
+def lifetime(spec: Spec, status: Mapping[str, Any]) -> Lifetime | None:
+    """Returns the lifetime of the delivered password or application credential, or None if it does not expire.
+
+    The status decides which of the two is delivered, because a frozen order does not follow a new `credentialType`.
+    """
+    account = AccountStatus.model_validate(status.get("account") or {})
+    credential = account.application_credential
+    if credential is not None and (credential.id or credential.delivered_expires_at):
+        declared = spec.get("account") or {}
+        return credential.lifetime(Schedule.model_validate(declared.get("rotation") or {}))
+    return password_lifetime(parsed(account.password_expires_at or ""), account.next_password_rotation)
 
 
 def announced(_spec: Spec, status: Mapping[str, Any]) -> NextRotation:
