@@ -137,6 +137,8 @@ class Engine:
             deletions=statistics.oldest_deletion(),
             rotations=statistics.oldest_rotation(),
             unfinished=statistics.unfinished_rotations(),
+            expiries=statistics.earliest_expiry(self._lockouts.is_revoked),
+            expiring=statistics.expiring(self._lockouts.is_revoked),
             orphans=self._orphans(),
         )
 

@@ -47,6 +47,8 @@ class GaugeValues:
     deletions: dict[tuple[str, str], float] = field(default_factory=dict)
     rotations: dict[tuple[str, str], float] = field(default_factory=dict)
     unfinished: dict[str, int] = field(default_factory=dict)
+    expiries: dict[tuple[str, str], float] = field(default_factory=dict)
+    expiring: dict[tuple[str, str], int] = field(default_factory=dict)
     orphans: dict[str, int] = field(default_factory=dict)
     pending: int = 0
     backlog: int = 0
@@ -130,6 +132,14 @@ _gauge(
 _gauge(
     "c5c3_unfinished_rotations", "Orders whose clients still use a credential after its grace period, by kind",
     lambda snapshot: (Observation(count, {"kind": kind}) for kind, count in snapshot.unfinished.items()),
+)  # fmt: skip
+_gauge(
+    "c5c3_earliest_credential_expiry_seconds", "Time until the first delivered credential expires, by kind and reason",
+    lambda s: (Observation(left, {"kind": kind, "reason": reason}) for (kind, reason), left in s.expiries.items()),
+)  # fmt: skip
+_gauge(
+    "c5c3_expiring_credentials", "Delivered credentials that are near or past their expiry and have not been replaced",
+    lambda s: (Observation(count, {"kind": kind, "reason": reason}) for (kind, reason), count in s.expiring.items()),
 )  # fmt: skip
 _gauge(
     "c5c3_children_without_order", "Children whose labels or owner name an order that is gone",

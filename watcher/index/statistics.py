@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from activities.clients.kube.cluster import Object
 from watcher import changes, metrics
 from workflows.declaration.kind import Registry
 from workflows.delivery import backup
+from workflows.delivery.expiry import Expiry, expiry_of
 from workflows.keystone import findings, korc, membership
 from workflows.keystone.teardown import consumers
 from workflows.logins import delivery
@@ -69,12 +72,14 @@ class OrderStatistics:
         self._begun: dict[OrderRef, float] = {}
         self._rotations: dict[OrderRef, float] = {}
         self._unfinished: set[OrderRef] = set()
+        self._expiries: dict[OrderRef, Expiry] = {}
 
     def put(self, ref: OrderRef, body: Object) -> None:
         before = self._states.get(ref)
         state = self.state_of(ref.kind, body, before)
         self._states[ref] = state
         self._note_rotation(ref, body)
+        self._note_expiry(ref, body)
         if before is None and state.reason == NOT_OBSERVED and not _condition(body, "Ready"):
             # A new order. Creation timestamps have whole seconds, so up to one second of its age is ignored.
             age = time.time() - _epoch_seconds(body["metadata"].get("creationTimestamp"))
@@ -89,6 +94,7 @@ class OrderStatistics:
         self._begun.pop(ref, None)
         self._rotations.pop(ref, None)
         self._unfinished.discard(ref)
+        self._expiries.pop(ref, None)
 
     def is_pressing(self, ref: OrderRef) -> bool:
         """True if the order's signal is to go first, because it is being deleted or its rotation is due."""
@@ -120,6 +126,32 @@ class OrderStatistics:
     def unfinished_rotations(self) -> dict[str, int]:
         """Counts the orders whose clients still use a replaced credential, by kind."""
         return Counter(ref.kind for ref in self._unfinished)
+
+    def earliest_expiry(self, is_revoked: Callable[[OrderRef], bool]) -> dict[tuple[str, str], float]:
+        """Returns the seconds until the first delivered credential expires, by kind and reason. Negative afterwards."""
+        now = time.time()
+        earliest = dict[tuple[str, str], float]()
+        for key, expiry in self._labeled_expiries(is_revoked):
+            left = expiry.at.timestamp() - now
+            earliest[key] = min(earliest.get(key, left), left)
+        return earliest
+
+    def expiring(self, is_revoked: Callable[[OrderRef], bool]) -> dict[tuple[str, str], int]:
+        """Counts the orders whose delivered credential is about to expire or has expired, by kind and reason."""
+        now = datetime.fromtimestamp(time.time(), UTC)
+        return Counter(key for key, expiry in self._labeled_expiries(is_revoked) if expiry.needs_warning(now))
+
+    def _labeled_expiries(self, is_revoked: Callable[[OrderRef], bool]) -> Iterable[tuple[tuple[str, str], Expiry]]:
+        for ref, expiry in self._expiries.items():
+            if not is_revoked(ref):
+                yield (ref.kind, self._states[ref].reason), expiry
+
+    def _note_expiry(self, ref: OrderRef, body: Object) -> None:
+        self._expiries.pop(ref, None)
+        spec, status = body.get("spec") or {}, body.get("status") or {}
+        with suppress(ValueError, OverflowError):  # a malformed order must not stop the stream
+            if expiry := expiry_of(self._registry[ref.kind], spec, status, deleted=self._states[ref].deleting):
+                self._expiries[ref] = expiry
 
     def _note_rotation(self, ref: OrderRef, body: Object) -> None:
         """Records when the order's next rotation is due, and whether its last rotation is unfinished.

@@ -69,6 +69,13 @@ class LockoutListener:
         if (namespace, name) in self._known:
             self._signal_soon((namespace, name))
 
+    def is_revoked(self, ref: OrderRef) -> bool:
+        """True if a lockout has revoked the access of the order's namespace."""
+        plane = self._index.plane(ref)
+        if plane is None:
+            return False
+        return any(lockout.revokes(plane[0], ref.namespace, ref.cluster) for lockout in self._known.values())
+
     async def run(self) -> None:
         while True:
             self._changed.clear()

@@ -1,5 +1,6 @@
 # Alerts are explained in docs/runbook.md and metrics in docs/metrics.md; tests keep the three consistent. An order that its owner must fix
-# (a taken name, a namespace without consent) raises no alert. The owner sees it in kubectl, and the dashboard counts it.
+# (a taken name, a namespace without consent) raises no alert, unless its credential is about to expire. The owner sees it
+# in kubectl, and the dashboard counts it.
 groups:
   - name: c5c3-orders
     rules:
@@ -119,6 +120,16 @@ groups:
           summary: The rotation of a Ready {{ $labels.kind }} has been due for {{ $value | humanizeDuration }}.
           description: Its credential works, and the order names what the rotation waits for.
           runbook_url: docs/runbook.md#c5c3rotationdelayed
+
+      # The watcher judges each order by its own schedule. No reason is exempt, because frozen and paused orders expire too.
+      - alert: C5C3CredentialExpiring
+        expr: max by (kind, reason) (c5c3_expiring_credentials) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The credentials of {{ $value }} {{ $labels.kind }} orders expire soon or have expired ({{ $labels.reason }}).
+          description: They have not been replaced, so the workloads that use them lose access. `c5c3-orders doctor` lists the orders.
+          runbook_url: docs/runbook.md#c5c3credentialexpiring
 
       - alert: C5C3TeardownStuck
         expr: >-

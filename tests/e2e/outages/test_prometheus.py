@@ -34,6 +34,7 @@ SELDOM = {
     "c5c3_watcher_cluster_duplicate_orders",
     "c5c3_oldest_due_rotation_age_seconds",
     "c5c3_unfinished_rotations",
+    "c5c3_expiring_credentials",
 }
 WITHOUT_DATA = {"Failures at Temporal"}
 

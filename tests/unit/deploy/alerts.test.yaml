@@ -169,6 +169,46 @@ tests:
               description: Its credential works, and the order names what the rotation waits for.
               runbook_url: docs/runbook.md#c5c3rotationdelayed
 
+  # The series are those of tests/unit/watcher/test_statistics.py: the frozen order's credential expires after three hours.
+  - name: a frozen order alerts before its credential expires, and a healthy one on a short schedule never does
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_earliest_credential_expiry_seconds{kind="KeystoneApplicationCredential",reason="AllReady"}', values: 95x200}
+      - {series: 'c5c3_earliest_credential_expiry_seconds{kind="KeystoneApplicationCredential",reason="NamespaceNotAssigned"}', values: 10800-60x200}
+      - {series: 'c5c3_expiring_credentials{kind="KeystoneApplicationCredential",reason="NamespaceNotAssigned"}', values: _x120 1x80}
+    alert_rule_test:
+      - {eval_time: 119m, alertname: C5C3CredentialExpiring, exp_alerts: []}
+      - eval_time: 121m
+        alertname: C5C3CredentialExpiring
+        exp_alerts: &frozen_credential_expiring
+          - exp_labels: {severity: critical, kind: KeystoneApplicationCredential, reason: NamespaceNotAssigned}
+            exp_annotations:
+              summary: The credentials of 1 KeystoneApplicationCredential orders expire soon or have expired (NamespaceNotAssigned).
+              description: They have not been replaced, so the workloads that use them lose access. `c5c3-orders doctor` lists the orders.
+              runbook_url: docs/runbook.md#c5c3credentialexpiring
+      - {eval_time: 195m, alertname: C5C3CredentialExpiring, exp_alerts: *frozen_credential_expiring}
+
+  - name: paused and Ready orders alert too, but not for the moment between an edit of the schedule and the rotation
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_expiring_credentials{kind="KeystoneService",reason="AllReady"}', values: 2x10}
+      - {series: 'c5c3_expiring_credentials{kind="MariaDBDatabase",reason="Paused"}', values: 3x10}
+      - {series: 'c5c3_expiring_credentials{kind="KeystoneApplicationCredential",reason="AllReady"}', values: _x5 1 stale}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: C5C3CredentialExpiring
+        exp_alerts:
+          - exp_labels: {severity: critical, kind: KeystoneService, reason: AllReady}
+            exp_annotations:
+              summary: The credentials of 2 KeystoneService orders expire soon or have expired (AllReady).
+              description: They have not been replaced, so the workloads that use them lose access. `c5c3-orders doctor` lists the orders.
+              runbook_url: docs/runbook.md#c5c3credentialexpiring
+          - exp_labels: {severity: critical, kind: MariaDBDatabase, reason: Paused}
+            exp_annotations:
+              summary: The credentials of 3 MariaDBDatabase orders expire soon or have expired (Paused).
+              description: They have not been replaced, so the workloads that use them lose access. `c5c3-orders doctor` lists the orders.
+              runbook_url: docs/runbook.md#c5c3credentialexpiring
+
   - name: all is ill
     interval: 1m
     input_series:

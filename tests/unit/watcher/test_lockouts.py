@@ -6,12 +6,14 @@ import asyncio
 from datetime import UTC, datetime
 
 from tests.support import clock
+from tests.support.expiry import DAY, credential
 from tests.support.waiting import until
 from tests.support.watcher.objects import child, order, plane, ready, ref
 from tests.support.watcher.running import running
 from tests.unit.watcher.test_engine import rig  # noqa: F401
 from watcher.queue.signals import NotAccepted
 from workflows.api.lockout import REPORT, Lockout, LockoutPhase, Report
+from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 
@@ -67,3 +69,24 @@ async def test_lockout_starts_no_run_until_its_namespace_has_a_plane(rig):  # no
         assert rig.signaller.lockouts == []
         await rig.server.of("controlplanes").say("ADDED", plane())
         await until(lambda: rig.signaller.lockouts)
+
+
+@clock.virtual
+async def test_expiry_of_a_frozen_order_is_not_exported_while_its_namespace_is_revoked(rig):  # noqa: F811
+    frozen = OrderRef(kind="KeystoneApplicationCredential", cluster="", namespace="team-a", name="app")
+    labels = {(frozen.kind, "NamespaceNotAssigned")}
+    leases = rig.server.of("leases")
+
+    async def exported(after):
+        await after
+        await asyncio.sleep(1)
+        snapshot = rig.engine.snapshot()
+        return set(snapshot.expiries), set(snapshot.expiring)
+
+    async with running(rig.engine):
+        await asyncio.sleep(1)
+        rig.engine.index.put(frozen, ("openstack", "cp"))
+        expired = credential(reason="NamespaceNotAssigned", created=datetime.now(UTC) - 32 * DAY)
+        rig.engine.index.statistics.put(frozen, expired)
+        assert await exported(leases.say("ADDED", lease(LockoutPhase.TAKEN))) == (set(), set())
+        assert await exported(leases.say("MODIFIED", lease(LockoutPhase.RESTORED))) == (labels, labels)

@@ -11,6 +11,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests import ROOT
+from tests.support.expiry import DAY, HOUR, SECOND, credential
 from tests.support.telemetry import Told
 from tests.support.watcher.objects import Object, child, order, ref
 from tests.unit.watcher.test_handler import FINALIZER, House
@@ -116,6 +117,50 @@ def test_rotation_age_metric_counts_from_the_due_date_or_request_until_the_rotat
     statistics.put(app, ready({"credentialGeneration": 3}, credentialGeneration=3, nextRotation=ago(-9000)))
     statistics.drop(user)
     assert statistics.oldest_rotation() == {}
+
+
+CREDENTIAL = "KeystoneApplicationCredential"
+FROZEN = "NamespaceNotAssigned"
+
+
+def credential_ref(name: str) -> OrderRef:
+    return OrderRef(kind=CREDENTIAL, cluster="", namespace="team-a", name=name)
+
+
+def none_revoked(_ref: OrderRef) -> bool:
+    return False
+
+
+def test_frozen_order_counts_as_expiring_before_its_expiry_and_a_healthy_one_never(clock: SimpleNamespace) -> None:
+    statistics = OrderStatistics(REGISTRY)
+    statistics.put(credential_ref("frozen"), credential(HOUR * 2, HOUR, FROZEN))
+    for second in range(0, 3 * 3600, 5):
+        clock.elapsed = second
+        rotated_at = NOW + max(0, (second - 10) // 120 * 120) * SECOND  # each rotation takes ten seconds
+        statistics.put(credential_ref("healthy"), credential(120 * SECOND, 90 * SECOND, created=rotated_at))
+        assert statistics.expiring(none_revoked) == ({(CREDENTIAL, FROZEN): 1} if second >= 2 * 3600 else {})
+    assert statistics.earliest_expiry(none_revoked) == {(CREDENTIAL, FROZEN): 5, (CREDENTIAL, "AllReady"): 95}
+
+
+def test_healthy_order_with_an_earlier_expiry_does_not_hide_an_overdue_one() -> None:
+    statistics = OrderStatistics(REGISTRY)
+    statistics.put(credential_ref("healthy"), credential(120 * SECOND, 90 * SECOND))
+    statistics.put(credential_ref("overdue"), credential(created=NOW - 31 * DAY + HOUR))
+    assert statistics.earliest_expiry(none_revoked) == {(CREDENTIAL, "AllReady"): 210}
+    assert statistics.expiring(none_revoked) == {(CREDENTIAL, "AllReady"): 1}
+
+
+def test_deleted_revoked_and_malformed_orders_have_no_expiry() -> None:
+    statistics = OrderStatistics(REGISTRY)
+    expired = credential(created=NOW - 32 * DAY)
+    for name in ("deleted", "gone", "revoked", "malformed"):
+        statistics.put(credential_ref(name), expired)
+    assert statistics.earliest_expiry(none_revoked) == {(CREDENTIAL, "AllReady"): -86400}
+    statistics.put(credential_ref("deleted"), {**expired, "metadata": {"deletionTimestamp": ago(1)}})
+    statistics.drop(credential_ref("gone"))
+    statistics.put(credential_ref("revoked"), credential(reason="AccessRevoked", created=NOW - 32 * DAY))
+    statistics.put(credential_ref("malformed"), credential(credentialExpiresAt="soon"))
+    assert statistics.earliest_expiry(none_revoked) == statistics.expiring(none_revoked) == {}
 
 
 def test_edited_order_counts_as_not_observed_from_when_the_edit_was_seen(clock) -> None:
