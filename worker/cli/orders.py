@@ -382,3 +382,10 @@ def age(since: datetime | None, now: datetime | None = None) -> str:
         if seconds < limit:
             return f"{seconds // unit}{word}"
     return f"{seconds // 86400}d"
+
+
+def dated(at: datetime) -> str:
+    """Returns the time with its distance from now, such as `2026-01-02T00:00:00Z (in 3h)`."""
+    now = datetime.now(UTC)
+    distance = f"in {age(now, at)}" if at > now else f"{age(at)} ago"
+    return f"{at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ} ({distance})"

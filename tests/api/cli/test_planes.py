@@ -45,6 +45,7 @@ async def test_assign_edits_the_first_entry_of_a_namespace_and_keeps_unknown_pla
     printed = await edit(world, "assign", words)
     assert [change["effect"] for change in printed.json["changes"]] == ["changed", "assigned", "servicesAllowed"]
     assert "RoleNotAllowed" in printed.err
+    assert "are not rotated, so they can expire" in printed.err
     assert "no registered cluster edge-9" in printed.err
     after = await live(world)
     added = {"namespace": "maps", "targetClusterRef": {"name": "edge-9"}}

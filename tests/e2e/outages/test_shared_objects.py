@@ -15,7 +15,9 @@ from deploy.local import kube
 from deploy.local.api import ApiError
 from deploy.local.parts import crds, openbao, operator
 from tests import ROOT
+from tests.support.command_line import run
 from tests.support.stack.databases import DATABASES, Estate, estate
+from tests.support.stack.leaks import metrics
 from tests.support.stack.services import SECRETS, Service, account
 from tests.support.stack.stage import (
     CP,
@@ -50,6 +52,24 @@ async def test_a_lost_password_is_replaced_and_a_frozen_user_is_torn_down(tenant
         await user.delete()
         await user.gone()
     assert (await tenant.stage.keystone.users(name=tenant.name), await user.stored("metadata")) == ([], None)
+
+
+@pytest.mark.prove
+async def test_expiry_of_a_frozen_credential_is_reported_by_watcher_doctor_and_explain(tenants: Tenants) -> None:
+    tenant = tenants()
+    order, stage = tenant.credential, tenant.stage
+    await tenant.ready()
+    series = rb'c5c3_expiring_credentials{kind="KeystoneApplicationCredential",[^}]*reason="NamespaceNotAssigned"'
+    async with allowing(stage, assigned=False):
+        await order.reads("CredentialReady", "NamespaceNotAssigned")
+        assert not re.search(series, await metrics(stage, "watcher"))
+        await order.backdate("credentialExpiresAt")
+        await until(lambda: metrics(stage, "watcher"), lambda text: bool(re.search(series, text)))
+        explained = (await run(stage.stack, "explain", order.workflow_id, "-o", "json")).json["credential"]
+        assert (explained["expiring"], explained.get("nextRotation")) == (True, None)
+        assert order.workflow_id in (await run(stage.stack, "doctor")).line("credentials have expired")
+        await order.delete()
+        await order.gone()
 
 
 @pytest.mark.row("R04", "R08", "R09", "R13")

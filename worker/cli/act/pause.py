@@ -9,6 +9,7 @@ from worker.cli import show
 from worker.cli.act.annotations import ATTEMPTS, Subject
 from worker.cli.errors import complain
 from worker.cli.reach import Reach
+from worker.cli.rotations import describe_expiry, expiry_of_order
 from workflows.api.controlplane import PAUSED, is_paused
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Model
@@ -24,13 +25,17 @@ class PauseResult(Model):
 
 
 async def pause(reach: Reach, *, ref: OrderRef, output: str) -> int:
-    result = await _set_paused(reach, ref, paused=True)
+    subject = await Subject.read(reach, ref)
+    result = await _set_paused(subject, paused=True)
     _print(result, "paused" if result.changed else "already paused", output)
+    _warn_of_expiry(subject)
     return 0
 
 
 async def unpause(reach: Reach, *, ref: OrderRef, output: str) -> int:
-    result = await _set_paused(reach, ref, paused=False)
+    subject = await Subject.read(reach, ref)
+    result = await _set_paused(subject, paused=False)
+    await _warn_of_paused_plane(reach, *plane_of(subject.raw))
     _print(result, "unpaused" if result.changed else "was not paused", output)
     return 0
 
@@ -42,17 +47,28 @@ def _print(result: PauseResult, state: str, output: str) -> None:
         print(f"{result.order}: {state}")
 
 
-async def _set_paused(reach: Reach, ref: OrderRef, *, paused: bool) -> PauseResult:
-    subject = await Subject.read(reach, ref)
+async def _set_paused(subject: Subject, *, paused: bool) -> PauseResult:
     changed = subject.paused != paused
     for _ in range(ATTEMPTS):
         if await subject.annotate({PAUSED: "true" if paused else None}):
             break
     else:
         raise subject.keeps_changing()
-    if not paused:
-        await _warn_of_paused_plane(reach, *plane_of(subject.raw))
-    return PauseResult(order=ref.workflow_id, paused=paused, changed=changed)
+    return PauseResult(order=subject.ref.workflow_id, paused=paused, changed=changed)
+
+
+def _warn_of_expiry(subject: Subject) -> None:
+    unpause_command = f"`c5c3-orders unpause {subject.ref.workflow_id}`"
+    if subject.kind.resource == CONTROL_PLANE:
+        complain(
+            "warning: the orders of a paused ControlPlane are not rotated, so their credentials can expire."
+            f" To resume, run {unpause_command}"
+        )
+    elif expiry := expiry_of_order(subject.order, subject.kind):
+        complain(
+            f"warning: a paused order is not rotated, and its credential {describe_expiry(expiry.at)}."
+            f" To resume, run {unpause_command}"
+        )
 
 
 async def _warn_of_paused_plane(reach: Reach, namespace: str, name: str) -> None:

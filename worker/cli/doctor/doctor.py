@@ -19,7 +19,7 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import tenants, versions
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, CheckState, Diagnosis, fail, guarded, ok, skip, warn
 from worker.cli.doctor.installation import aggregation, management, own_temporal, rights, targets, temporal
-from worker.cli.doctor.orders import deletions, leftovers, lockouts, ready_orders, systems, waits
+from worker.cli.doctor.orders import deletions, expiring, leftovers, lockouts, ready_orders, systems, waits
 from worker.cli.doctor.plane import planes
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
@@ -152,6 +152,7 @@ async def _clusters(
         listed, registered_twice = targets.served_once(listed, registered)
         checks += registered_twice
     checks += _unread(listed)
+    checks += await guarded("orders", expiring.checks(clusters.management, listed.orders, registry))
     checks += waits.checks(listed.orders, registry)
     checks += deletions.force_deleted(stranded)
     if listed.answered:

@@ -14,8 +14,9 @@ from worker.cli.explain import report, runs
 from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.report import CredentialDates, Explained, ExplainedCondition
 from worker.cli.explain.runs import ExplainedRun, ExplainedStep
-from worker.cli.orders import Order, age
+from worker.cli.orders import Order, age, dated
 from worker.cli.reach import Reach
+from worker.cli.rotations import describe_expiry
 from worker.cli.show import Row, styled
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.reconcile.conditions import NOT_ALL_READY, READY
@@ -72,8 +73,10 @@ def _print_head(out: Console, explained: Explained, order: Order) -> None:
     origin = f"plane {order.control_plane}, ordered" if names_plane else "created"
     place = "" if order.cluster == MANAGEMENT else f", on {order.cluster}"
     show.paragraph(out, f"{origin} {age(order.created)} ago{place}")
-    if explained.credential:
-        show.paragraph(out, f"credential: {_credential(explained.credential)}")
+    if credential := explained.credential:
+        show.paragraph(out, f"credential: {_credential(credential)}")
+        if credential.expiring and credential.expires:
+            show.paragraph(out, _expiry_warning(credential.expires, order), "yellow")
     if explained.run and explained.run.stuck:
         stuck = "Its run is stuck, so its status may be stale, and edits and a deletion have to wait."
         show.paragraph(out, f"{stuck} {runs.UNSTICK}", "yellow")
@@ -91,20 +94,22 @@ def _state(order: Order) -> str:
 
 
 def _credential(credential: CredentialDates) -> str:
+    has_expired = credential.expires is not None and credential.expires <= datetime.now(UTC)
     dates = {
         "last rotation": credential.last_rotation,
         "next rotation": credential.next_rotation,
-        "expires": credential.expires,
+        "expired" if has_expired else "expires": credential.expires,
     }
     parts = [f"generation {credential.generation}"] if credential.generation else []
-    parts += [f"{title} {_date(at)}" for title, at in dates.items() if at]
+    parts += [f"{title} {dated(at)}" for title, at in dates.items() if at]
     return ", ".join(parts)
 
 
-def _date(at: datetime) -> str:
-    now = datetime.now(UTC)
-    distance = f"in {age(now, at)}" if at > now else f"{age(at)} ago"
-    return f"{at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ} ({distance})"
+def _expiry_warning(at: datetime, order: Order) -> str:
+    text = f"The delivered credential {describe_expiry(at)} and has not been replaced."
+    if order.ready:
+        return f"{text} To replace it, run `c5c3-orders rotate {order.ref.workflow_id}`."
+    return f"{text} Fix the cause below, so that the order can rotate it."
 
 
 def _condition_row(condition: ExplainedCondition, conditions: Sequence[ExplainedCondition]) -> Row:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import nullcontext
-from datetime import datetime
+from datetime import UTC, datetime
 
 from pydantic import Field
 
@@ -23,6 +23,7 @@ from worker.cli.explain.remedies import remedy
 from worker.cli.explain.runs import ExplainedRun
 from worker.cli.orders import Order
 from worker.cli.reach import Reach, cause
+from worker.cli.rotations import expiry_of_order
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Condition, Model
@@ -47,19 +48,24 @@ class ExplainedCondition(Model):
 
 
 class CredentialDates(Model):
-    """The generation and the dates of an order's credential, as far as its status has them."""
+    """The generation and the dates of an order's credential, as far as its status has them.
+
+    next_rotation  None unless the order is Ready
+    expires        the expiry of the credential in the delivered Secret
+    expiring       that credential is near or past its expiry, and has not been replaced
+    """
 
     generation: int | None = None
     last_rotation: datetime | None = None
     next_rotation: datetime | None = None
     expires: datetime | None = None
+    expiring: bool = False
 
 
 _CREDENTIAL_FIELDS = {
     "generation": ("credentialGeneration", "passwordGeneration"),
     "last_rotation": ("lastRotation", "lastPasswordRotation", "credentialsRefreshedAt"),
     "next_rotation": ("nextRotation", "nextPasswordRotation"),
-    "expires": ("credentialExpiresAt", "passwordExpiresAt"),
 }
 ORDER_PART = "the order"
 _PLANE_PART = "the plane"
@@ -108,7 +114,7 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
         workflow_id=ref.workflow_id,
         order=order,
         conditions=_conditions(ref, raw) if raw else (),
-        credential=credential_of(order.status) if order else None,
+        credential=delivered_credential(order, kind) if order else None,
         children=tuple(its_children),
         run=run,
         unread=gaps.lines,
@@ -131,6 +137,19 @@ async def _read_order(reach: Reach, ref: OrderRef, gaps: Gaps) -> tuple[Cluster,
             return home, None, None
         return home, raw, orders.order_of(resource, ref.cluster or MANAGEMENT, raw)
     return (await reach.clusters()).management, None, None
+
+
+def delivered_credential(order: Order, kind: OrderKind) -> CredentialDates | None:
+    """Returns the dates in the order's status that still apply, and the expiry of the delivered credential."""
+    dates = credential_of(order.status)
+    if dates is None:
+        return None
+    if not order.ready:
+        # The status keeps the date although the order does not rotate, for example while it or its project is frozen.
+        dates = dates.model_copy(update={"next_rotation": None})
+    if expiry := expiry_of_order(order, kind):
+        dates = dates.model_copy(update={"expires": expiry.at, "expiring": expiry.needs_warning(datetime.now(UTC))})
+    return dates
 
 
 def credential_of(status: Object) -> CredentialDates | None:

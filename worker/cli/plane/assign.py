@@ -40,6 +40,10 @@ _TOO_MANY = re.compile(r"(namespaceAssignments|allowedNamespaces): Too many: \d+
 _COBALTCORES_LIMIT = 32
 _OUR_FIELDS = {"allowedGroups": "group", "allowedProjects": "project"}
 """The fields of an entry that CobaltCore's definition lacks, each with the noun for its items."""
+_EXPIRE = (
+    "Their credentials expire: a database password within 48 hours, and an application credential by default within"
+    " 31 days."
+)
 _REVOKE = "To end the access, see docs/how-to/take-access-away.md"
 
 
@@ -276,16 +280,19 @@ def _consequences(edited: Edited) -> list[str]:
     if any(change.effect in (Effect.UNASSIGNED, Effect.SERVICES_WITHDRAWN) for change in edited.changes):
         notes.append(
             "Orders without consent are frozen: nothing is created, rotated or repaired, and they can still be deleted."
-            f" Their users, credentials and Secrets keep working. {_REVOKE}"
+            f" Their users and Secrets stay. {_EXPIRE} {_REVOKE}"
         )
     if any(change.removed_roles for change in edited.changes):
-        notes.append(f"Orders for a removed role read RoleNotAllowed. A role that is granted stays. {_REVOKE}")
+        notes.append(
+            "Orders for a removed role read RoleNotAllowed. A role that is granted stays. While a user has that role on"
+            f" a project, its application credentials there are not rotated, so they can expire. {_REVOKE}"
+        )
     if any(change.removed_groups for change in edited.changes):
         notes.append(f"Orders for a removed group read GroupNotAllowed. A role that is granted stays. {_REVOKE}")
     if any(change.removed_projects for change in edited.changes):
         notes.append(
-            "The order for a removed project is frozen, with the orders that refer to it. Their roles and credentials"
-            f" keep working until these orders are deleted. {_REVOKE}"
+            "The order for a removed project is frozen, with the orders that refer to it. Their roles stay until these"
+            f" orders are deleted. Their application credentials are not rotated, so they can expire. {_REVOKE}"
         )
     return notes
 

@@ -1,6 +1,6 @@
 """Warns about orders that are frozen, paused or failing, or that wait for Keystone or for a requested rotation.
 
-Their tenants may not notice, because the delivered credentials keep working.
+Their tenants may not notice, because the delivered credentials work until they expire.
 """
 
 from __future__ import annotations

@@ -1,0 +1,58 @@
+"""Warns about delivered credentials that are about to expire. `workflows.delivery.expiry` has the rule."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster
+from worker.cli.doctor.check import Check, warn
+from worker.cli.names import some
+from worker.cli.orders import Order
+from worker.cli.rotations import describe_expiry, expiry_of_order
+from workflows.api.kinds import LEASE
+from workflows.api.lockout import LABELS, Lockout
+from workflows.declaration.kind import Registry
+
+AREA = "orders"
+
+
+async def checks(management: Cluster, orders: Sequence[Order], registry: Registry) -> list[Check]:
+    """Returns one warning for credentials that expire soon and one for expired ones, each with the earliest first."""
+    now = datetime.now(UTC)
+    endangered: list[tuple[datetime, Order]] = []
+    for order in orders:
+        expiry = expiry_of_order(order, registry[order.kind])
+        if expiry is not None and expiry.needs_warning(now):
+            endangered.append((expiry.at, order))
+    if not endangered:
+        return []
+
+    lockouts = await _lockouts(management)
+    dated = sorted((at, order.ref.workflow_id) for at, order in endangered if not _is_revoked(order, lockouts))
+    warnings = []
+    if expiring := [(at, name) for at, name in dated if at > now]:
+        warnings.append(_warning("credentials expire soon and have not been replaced", expiring))
+    if expired := [(at, name) for at, name in dated if at <= now]:
+        warnings.append(_warning("credentials have expired", expired))
+    return warnings
+
+
+def _warning(fact: str, dated: Sequence[tuple[datetime, str]]) -> Check:
+    earliest, first = dated[0]
+    text = f"delivered {fact}: {some([name for _, name in dated])}. The first {describe_expiry(earliest)}"
+    return warn(AREA, text, f"c5c3-orders explain {first}")
+
+
+async def _lockouts(management: Cluster) -> list[Lockout]:
+    with suppress(ClusterError):  # the check of the lockouts reports the error
+        leases = (await management.list(LEASE, labels=LABELS))["items"]
+        return list(filter(None, map(Lockout.of, leases)))
+    return []
+
+
+def _is_revoked(order: Order, lockouts: Sequence[Lockout]) -> bool:
+    plane_namespace = order.control_plane.partition("/")[0]
+    return any(lockout.revokes(plane_namespace, order.namespace, order.ref.cluster) for lockout in lockouts)
