@@ -26,6 +26,7 @@ from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Revi
 from deploy.openbao.kubernetes import Cluster, tenant
 from worker.runtime.start import Parser
 from workflows.api.tenant_store import tenant_store
+from workflows.mariadbdatabase.connections import InvalidSetup
 
 STEPS = ("setup-secret-engines", "setup-auth", "setup-policies", "all")
 PROGRAM = "python -m deploy.openbao"
@@ -134,7 +135,7 @@ def main(argv: Sequence[str] | None = None, prog: str = PROGRAM) -> int:
     """Runs one step and reports a failure in one sentence."""
     try:
         run(parser(prog).parse_args(argv))
-    except (BootstrapError, ValueError, OSError) as error:
+    except (BootstrapError, InvalidSetup, ValueError, OSError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     return 0

@@ -16,6 +16,7 @@ import requests
 from activities.clients.openbao.consistency import read_own_writes
 from deploy.openbao import layout
 from workflows.api.tenant_store import TENANT
+from workflows.mariadbdatabase.connections import Tenant
 
 
 class BootstrapError(Exception):
@@ -122,16 +123,15 @@ class Bootstrap:
         if self._read(f"sys/policies/acl/{TENANT}").get("policy") != texts[TENANT]:
             self._attach(layout.BACKUP_DELETION, TENANT)
 
-    def database_tenant(self, tenant: layout.Tenant, password: str) -> None:
+    def database_tenant(self, tenant: Tenant, password: str) -> None:
         """The connections of a plane's database, and Keystone's role. Roles that they allow stay allowed."""
-        connections = {tenant.name: tenant.connection(password), **tenant.server_connections(password)}
-        for name, body in connections.items():
+        for name, body in tenant.connections(password).items():
             path = f"{layout.DATABASE}/config/{name}"
             if not self._overwrite:
                 allowed = self._read(path).get("allowed_roles") or []
                 body["allowed_roles"] = list(dict.fromkeys([*allowed, *body["allowed_roles"]]))
             self._write(path, body)
-        self._write_missing(f"{layout.DATABASE}/roles/{tenant.name}", tenant.role())
+        self._write_missing(f"{layout.DATABASE}/roles/{tenant.name}", layout.keystone_role(tenant))
 
     def _attach(self, policy: str, role: str) -> None:
         """Adds a policy to an existing role. OpenBao keeps the role's other fields."""

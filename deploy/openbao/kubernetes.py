@@ -13,10 +13,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from deploy.openbao.bootstrap import BootstrapError
-from deploy.openbao.layout import PREFERRED, Encryption, ServerAddress, Tenant
-from workflows.delivery.address import Address
-from workflows.mariadbdatabase import delivery
-from workflows.mariadbdatabase.servers import servers_of
+from workflows.api.controlplane import ControlPlane
+from workflows.mariadbdatabase.connections import Tenant, ca_secret_name, managed_database, tenant_of
 
 Object = dict[str, Any]
 
@@ -52,73 +50,26 @@ class Cluster:
         return done.stdout
 
 
-def _encryption(cluster: Cluster, namespace: str, server: str, tls: Object) -> Encryption | None:
-    """The encryption that the plane's services use for the database, from the ControlPlane's `tls`."""
-    mode = tls.get("mode")
-    name = (tls.get("caBundleSecretRef") or {}).get("name")
-    if not mode:
-        return PREFERRED
-    if mode == "disabled":
-        return None
-    if not name:
-        if mode.startswith("verify"):
-            raise BootstrapError(
-                f"spec.infrastructure.database.tls of the ControlPlane has the mode {mode} and no caBundleSecretRef, so"
-                " OpenBao could not check the database's certificate: name the Secret with its authority there"
-            )
-        return Encryption(needed=mode != "prefer")
-    data = cluster.get("secrets", namespace, name).get("data") or {}
-    if not data.get("ca.crt"):
-        raise BootstrapError(f"Secret {namespace}/{name} has no key ca.crt")
-    return Encryption(base64.b64decode(data["ca.crt"]).decode(), server)
-
-
-def _servers(name: str, namespace: str, spec: Object, addresses: Sequence[str]) -> tuple[ServerAddress, ...]:
-    """The servers of the MariaDB with this spec. `addresses` replace the names of its pods."""
-    hosts = [server.host(namespace) for server in servers_of(name, spec)]
-    if not addresses:
-        port = delivery.service(name, namespace, spec).port
-        addresses = [f"{host}:{port}" for host in hosts]
-    elif not hosts:
-        raise BootstrapError(f"MariaDB {namespace}/{name} has neither replication nor Galera: omit --server-address")
-    for address in addresses:
-        if Address.parse(address) is None:
-            raise BootstrapError(f"--server-address {address!r} is not HOST:PORT; repeat the option for each server")
-    # With one address twice, a server would confirm in the place of another.
-    if not len(hosts) == len(addresses) == len(set(addresses)):
-        raise BootstrapError(
-            f"MariaDB {namespace}/{name} has {len(hosts)} servers: give --server-address {len(hosts)} times, with"
-            " different addresses, in the order of the pods"
-        )
-    return tuple(map(ServerAddress, addresses, hosts))
-
-
 def tenant(
-    cluster: Cluster, namespace: str, plane: str, address: str | None, server_addresses: Sequence[str] = ()
+    cluster: Cluster, namespace: str, name: str, address: str | None, server_addresses: Sequence[str] = ()
 ) -> tuple[Tenant, str]:
     """The database of a plane and its root password. The addresses override the MariaDB's Service and pods."""
-    found = cluster.get("controlplanes.c5c3.io", namespace, plane)
-    spec = found["spec"]
-    keystone = (spec.get("services") or {}).get("keystone") or {}
-    keystone_namespace = (keystone.get("namespace") or {}).get("name") or namespace
-    database = (spec.get("infrastructure") or {}).get("database") or {}
-    mariadb = (database.get("clusterRef") or {}).get("name")
-    if not mariadb:
-        raise BootstrapError(
-            f"ControlPlane {namespace}/{plane} has no spec.infrastructure.database.clusterRef: "
-            "credentials are issued for managed databases only"
-        )
-    server = cluster.get("mariadbs.k8s.mariadb.com", keystone_namespace, mariadb)
-    ref = (server.get("spec") or {}).get("rootPasswordSecretKeyRef") or {}
+    plane = ControlPlane.model_validate(cluster.get("controlplanes.c5c3.io", namespace, name))
+    database = managed_database(plane)
+    mariadb = database.cluster_ref.name
+    spec = cluster.get("mariadbs.k8s.mariadb.com", plane.keystone_namespace, mariadb).get("spec") or {}
+    password = _root_password(cluster, plane.keystone_namespace, mariadb, spec)
+    ca_name = ca_secret_name(database)
+    ca_secret = cluster.get("secrets", plane.keystone_namespace, ca_name) if ca_name else None
+    return tenant_of(plane, spec, ca_secret, address, server_addresses), password
+
+
+def _root_password(cluster: Cluster, namespace: str, mariadb: str, spec: Object) -> str:
+    ref = spec.get("rootPasswordSecretKeyRef") or {}
     if not ref.get("name"):
-        raise BootstrapError(f"MariaDB {keystone_namespace}/{mariadb} has no spec.rootPasswordSecretKeyRef")
-    secret = cluster.get("secrets", keystone_namespace, ref["name"])
+        raise BootstrapError(f"MariaDB {namespace}/{mariadb} has no spec.rootPasswordSecretKeyRef")
+    secret = cluster.get("secrets", namespace, ref["name"])
     key = ref.get("key") or "password"
     if key not in (secret.get("data") or {}):
-        raise BootstrapError(f"Secret {keystone_namespace}/{ref['name']} has no key {key}")
-    service = delivery.service(mariadb, keystone_namespace, server.get("spec") or {})
-    encryption = _encryption(cluster, keystone_namespace, service.host, database.get("tls") or {})
-    schema = database.get("database") or "keystone"
-    servers = _servers(mariadb, keystone_namespace, server.get("spec") or {}, server_addresses)
-    made = Tenant(namespace, keystone_namespace, address or str(service), schema, encryption, servers)
-    return made, base64.b64decode(secret["data"][key]).decode()
+        raise BootstrapError(f"Secret {namespace}/{ref['name']} has no key {key}")
+    return base64.b64decode(secret["data"][key]).decode()

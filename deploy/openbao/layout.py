@@ -1,4 +1,4 @@
-"""The product's layout in OpenBao: mounts, roles, database connections. Pure data, one table each.
+"""The product's layout in OpenBao: mounts, roles and policies. Pure data, one table each.
 
 The names are a contract: other programs and the product ask for exactly these.
 """
@@ -7,12 +7,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple
-from urllib.parse import urlencode
+from typing import Any
 
-from workflows.api.openbao import READ_ONLY
 from workflows.api.tenant_store import TENANT
-from workflows.delivery import database_engine
+from workflows.mariadbdatabase.connections import Tenant
 
 POLICIES = Path(__file__).parent / "policies"
 # Placeholder in policies for the accessor that OpenBao generates for the kubernetes/management mount.
@@ -99,110 +97,13 @@ def policy_texts(accessor: str) -> dict[str, str]:
     return {file.stem: file.read_text().replace(ACCESSOR, accessor) for file in sorted(POLICIES.glob("*.hcl"))}
 
 
-@dataclass(frozen=True)
-class Encryption:
-    """How a connection to a database is encrypted.
-
-    authority  PEM of the authority that the server's certificate is checked against; empty if it is not checked
-    server     the name that the certificate has to be for
-    needed     a server without TLS is refused
-    """
-
-    authority: str = ""
-    server: str = ""
-    needed: bool = True
-
-    @property
-    def parameters(self) -> dict[str, str]:
-        """The parameters of the connection URL. With an authority, OpenBao turns TLS on itself."""
-        if self.authority:
-            return {}
-        return {"tls": "skip-verify" if self.needed else "preferred"}
-
-
-PREFERRED = Encryption(needed=False)
-"""Works with a server that lacks, offers or requires TLS."""
-
-_ONLY_THE_PRIMARY = {"autocommit": f"IF(CONCAT(@@read_only) IN ('0','OFF'), 'ON', '{READ_ONLY}')"}
-"""Makes a read-only server refuse the session, because root may write even there.
-
-The driver sets the variable when it connects, and a value other than ON or OFF is an error that quotes the value.
-`read_only` is a number before MariaDB 12, and a word since.
-"""
-
-_SHORT_WAITS = {"timeout": "5s", "readTimeout": "5s"}
-"""OpenBao runs one request at a time on a connection, so a server that has hung must not keep it for long."""
-_PRIMARYS_WAITS = {**_SHORT_WAITS, "readTimeout": "30s"}
-"""Longer than a step waits, because the primary also drops schemas."""
-
-
-class ServerAddress(NamedTuple):
-    """Locates one server of a replicated MariaDB. `host` is its name in its certificate."""
-
-    address: str
-    host: str = ""
-
-
-@dataclass(frozen=True)
-class Tenant:
-    """The database of one plane: where Keystone's MariaDB is, and what may be issued on its connection.
-
-    address  of the Service that leads to the primary
-    servers  those of a replicated MariaDB, in the order of its pods
-    """
-
-    plane_namespace: str
-    keystone_namespace: str
-    address: str
-    schema: str = "keystone"
-    encryption: Encryption | None = PREFERRED
-    servers: tuple[ServerAddress, ...] = ()
-
-    @property
-    def name(self) -> str:
-        """The name of the connection and of Keystone's role on it."""
-        return database_engine.connection(self.keystone_namespace)
-
-    def connection(self, password: str) -> dict[str, Any]:
-        """The connection to the primary, restricted to Keystone's role and this plane's orders."""
-        body = self._connection(self.address, _ONLY_THE_PRIMARY | _PRIMARYS_WAITS, password)
-        body["allowed_roles"].insert(0, self.name)
-        return body
-
-    def server_connections(self, password: str) -> dict[str, dict[str, Any]]:
-        """The connection to each server, by its name. Orders use it to close their users' connections there."""
-        connections = {}
-        for number, server in enumerate(self.servers):
-            body = self._connection(server.address, _SHORT_WAITS, password)
-            if body["tls_ca"]:
-                body["tls_server_name"] = server.host
-            connections[database_engine.server_connection(self.keystone_namespace, number)] = body
-        return connections
-
-    def _connection(self, address: str, parameters: dict[str, str], password: str) -> dict[str, Any]:
-        """All fields are written, because OpenBao keeps the old value of an omitted field."""
-        encryption = self.encryption
-        if encryption:
-            parameters = encryption.parameters | parameters
-        return {
-            "plugin_name": "mysql-database-plugin",
-            "connection_url": f"{{{{username}}}}:{{{{password}}}}@tcp({address})/?{urlencode(parameters)}",
-            "max_idle_connections": -1,  # an open session would stay on the former primary after a switchover
-            "tls_ca": encryption.authority if encryption else "",
-            "tls_server_name": encryption.server if encryption else "",
-            "username": "root",
-            "password": password,
-            "verify_connection": False,
-            "allowed_roles": [f"order.{self.plane_namespace}.*"],
-        }
-
-    def role(self) -> dict[str, Any]:
-        """Keystone's role. `_` is escaped because it is a wildcard in grants."""
-        grant = f"GRANT ALL PRIVILEGES ON `{self.schema.replace('_', chr(92) + '_')}`.* TO '{{{{name}}}}'@'%';"
-        return {
-            "db_name": self.name,
-            "creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';", grant],
-            "revocation_statements": ["DROP USER IF EXISTS '{{name}}'@'%';"],
-            "default_ttl": 48 * HOUR,
-            "max_ttl": LONGEST,
-        }
+def keystone_role(tenant: Tenant) -> dict[str, Any]:
+    """Returns Keystone's role on the plane's connection. `_` is escaped because it is a wildcard in grants."""
+    grant = f"GRANT ALL PRIVILEGES ON `{tenant.schema.replace('_', chr(92) + '_')}`.* TO '{{{{name}}}}'@'%';"
+    return {
+        "db_name": tenant.name,
+        "creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';", grant],
+        "revocation_statements": ["DROP USER IF EXISTS '{{name}}'@'%';"],
+        "default_ttl": 48 * HOUR,
+        "max_ttl": LONGEST,
+    }

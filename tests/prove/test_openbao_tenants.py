@@ -18,7 +18,8 @@ from deploy.local import kube, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao
 from deploy.openbao.bootstrap import Bootstrap, Connection
-from deploy.openbao.layout import MANAGEMENT, Tenant
+from deploy.openbao.layout import MANAGEMENT
+from workflows.mariadbdatabase.connections import Tenant
 
 PARTS = ("openbao", "mariadb")
 

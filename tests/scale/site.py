@@ -25,7 +25,6 @@ from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, planes, product, temporal
 from deploy.openbao.bootstrap import Bootstrap
-from deploy.openbao.layout import Tenant
 from tests.scale.clones import Original, ref_of
 from tests.scale.simulators import Simulators
 from tests.support.audit import OPERATOR, Audit, Request
@@ -36,6 +35,7 @@ from workflows.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
 from workflows.api.openbao import CLIENT, ENGINE
 from workflows.api.tenant_store import tenant_store
 from workflows.mariadbdatabase import users
+from workflows.mariadbdatabase.connections import Tenant
 from workflows.mariadbdatabase.manifests import credentials_name
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

@@ -13,8 +13,9 @@ from deploy.local import kube, topology
 from deploy.local.part import Part, PartError, Stack
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError
-from deploy.openbao.layout import MANAGEMENT, ServerAddress, Tenant
+from deploy.openbao.layout import MANAGEMENT
 from workflows.api.tenant_store import tenant_store
+from workflows.mariadbdatabase.connections import ServerAddress, Tenant
 
 Object = dict[str, Any]
 ESO = "external-secrets"

@@ -25,12 +25,12 @@ from deploy.local.part import Part, Stack
 from deploy.local.parts import mariadb, openbao
 from deploy.local.ports import is_free
 from deploy.openbao.bootstrap import Bootstrap, Reviewer
-from deploy.openbao.layout import Encryption, Tenant
 from tests import ROOT
 from tests.support.pages import blocks
 from tests.support.stack.sql_program import OBJECTS, TABLES, is_open
 from tests.unit.deploy.test_openbao_bootstrap import JWT
 from workflows.api.openbao import Bao
+from workflows.mariadbdatabase.connections import Encryption, Tenant
 from workflows.mariadbdatabase.schema import CHARACTER_SET, COLLATION, claiming, clearing, dropping, freeing
 from workflows.mariadbdatabase.users import Users, closing, role, without_logins
 

@@ -25,10 +25,10 @@ from deploy.local import kube
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.local.topology import Topology, service_port
 from deploy.openbao.bootstrap import Bootstrap
-from deploy.openbao.layout import Tenant
 from tests.support.audit import requests
 from tests.support.stack.stage import SHARED, TARGET, Object, Placed, Stage, condition, only_in_outages, until
 from workflows.api.tenant_store import tenant_store
+from workflows.mariadbdatabase.connections import Tenant
 
 ORDERS = "mariadbdatabases.c5c3.io"
 DATABASES = "databases.k8s.mariadb.com"

@@ -18,8 +18,9 @@ from deploy.local.parts import openbao as part
 from deploy.local.ports import is_free
 from deploy.openbao.__main__ import parser, run
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
-from deploy.openbao.layout import Tenant
+from deploy.openbao.layout import keystone_role
 from workflows.mariadbdatabase import users
+from workflows.mariadbdatabase.connections import Tenant
 
 # The server checks only the format.
 JWT = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJyZXZpZXdlciJ9.c2ln"
@@ -265,7 +266,7 @@ def test_bootstrap_keeps_custom_pki_and_database_settings_unless_overwrite_is_se
     steps.secret_engines()
     client.write_data("sys/mounts/pki/tune", data={"max_lease_ttl": "8760h"})
     client.write_data(config, data={**tenant.connection("s3cret"), "allowed_roles": ["backup"]})
-    client.write_data(role, data={**tenant.role(), "default_ttl": 600})
+    client.write_data(role, data={**keystone_role(tenant), "default_ttl": 600})
     steps.secret_engines()
     steps.database_tenant(tenant, "s3cret")
     assert client.read("sys/mounts/pki/tune")["data"]["max_lease_ttl"] == 8760 * 3600

@@ -11,9 +11,10 @@ import pytest
 
 from deploy.openbao import layout
 from deploy.openbao.__main__ import main, parser
-from deploy.openbao.bootstrap import BootstrapError, Connection, Reviewer
+from deploy.openbao.bootstrap import Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
 from workflows.api.tenant_store import tenant_store
+from workflows.mariadbdatabase.connections import InvalidSetup, Tenant
 
 OWN = "{{identity.entity.aliases.auth_kubernetes_1.metadata.service_account_namespace}}"
 TEXTS = layout.policy_texts("auth_kubernetes_1")
@@ -94,7 +95,7 @@ def test_operators_role_cannot_be_bound_to_all_namespaces() -> None:
 
 
 def test_database_connection_allows_the_roles_of_keystone_and_of_the_planes_orders() -> None:
-    tenant = layout.Tenant("openstack", "identity", "maria.identity.svc:3306", "key_stone")
+    tenant = Tenant("openstack", "identity", "maria.identity.svc:3306", "key_stone")
     body = tenant.connection("s3cret")
     assert tenant.name == "keystone-identity"
     assert body["allowed_roles"] == ["keystone-identity", "order.openstack.*"]
@@ -118,7 +119,8 @@ def plane_of(tls: dict[str, Any], *, replicated: bool = True) -> Cluster:
     class ByHand(Cluster):
         def get(self, resource: str, namespace: str, name: str) -> dict[str, Any]:
             secrets = {"root": {"password": "czNjcmV0"}, "ca": {"ca.crt": "UEVN"}, "empty": {}}
-            return {"data": secrets[name]} if resource == "secrets" else {"spec": objects[resource]}
+            content = {"data": secrets[name]} if resource == "secrets" else {"spec": objects[resource]}
+            return {"metadata": {"namespace": namespace, "name": name}, **content}
 
     return ByHand("unused")
 
@@ -178,7 +180,7 @@ def test_each_server_has_a_connection_for_orders_that_verifies_the_name_of_its_p
     ],
 )
 def test_server_addresses_that_do_not_fit_the_mariadb_are_refused(replicated, addresses, error):
-    with pytest.raises(BootstrapError, match=error):
+    with pytest.raises(InvalidSetup, match=error):
         tenant(plane_of({}, replicated=replicated), "openstack", "cp", None, addresses)
 
 
@@ -195,12 +197,12 @@ def test_database_connection_uses_the_primarys_address() -> None:
     ],
 )
 def test_missing_database_ca_gives_a_one_line_error(tls: dict[str, Any], said: str) -> None:
-    with pytest.raises(BootstrapError, match=said):
+    with pytest.raises(InvalidSetup, match=said):
         tenant(plane_of(tls), "openstack", "cp", None)
 
 
 def test_underscore_in_a_grant_is_not_a_wildcard() -> None:
-    statements = layout.Tenant("openstack", "openstack", "x:1", "key_stone").role()["creation_statements"]
+    statements = layout.keystone_role(Tenant("openstack", "openstack", "x:1", "key_stone"))["creation_statements"]
     assert statements[1] == "GRANT ALL PRIVILEGES ON `key\\_stone`.* TO '{{name}}'@'%';"
 
 

@@ -1,0 +1,212 @@
+"""Builds OpenBao's connections to the MariaDB of a ControlPlane.
+
+`openbao setup-database-tenant` writes these connections, and the audit compares the stored ones with them.
+"""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+from urllib.parse import urlencode
+
+from workflows.api.controlplane import ControlPlane
+from workflows.api.openbao import READ_ONLY
+from workflows.api.plane_spec import Database, DatabaseTls
+from workflows.delivery import database_engine
+from workflows.delivery.address import Address
+from workflows.mariadbdatabase import delivery
+from workflows.mariadbdatabase.servers import servers_of
+
+
+class InvalidSetup(Exception):
+    """No connection can be built from the ControlPlane, its MariaDB and the options. The message has the fix."""
+
+
+@dataclass(frozen=True)
+class Encryption:
+    """How a connection to a database is encrypted.
+
+    authority  PEM of the authority that the server's certificate is checked against; empty if it is not checked
+    server     the name that the certificate has to be for
+    needed     a server without TLS is refused
+    """
+
+    authority: str = ""
+    server: str = ""
+    needed: bool = True
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        """The parameters of the connection URL. With an authority, OpenBao turns TLS on itself."""
+        if self.authority:
+            return {}
+        return {"tls": "skip-verify" if self.needed else "preferred"}
+
+
+PREFERRED = Encryption(needed=False)
+"""Works with a server that lacks, offers or requires TLS."""
+
+_ONLY_THE_PRIMARY = {"autocommit": f"IF(CONCAT(@@read_only) IN ('0','OFF'), 'ON', '{READ_ONLY}')"}
+"""Makes a read-only server refuse the session, because root may write even there.
+
+The driver sets the variable when it connects, and a value other than ON or OFF is an error that quotes the value.
+`read_only` is a number before MariaDB 12, and a word since.
+"""
+
+_SHORT_WAITS = {"timeout": "5s", "readTimeout": "5s"}
+"""OpenBao runs one request at a time on a connection, so a server that has hung must not keep it for long."""
+_PRIMARYS_WAITS = {**_SHORT_WAITS, "readTimeout": "30s"}
+"""Longer than a step waits, because the primary also drops schemas."""
+
+
+class ServerAddress(NamedTuple):
+    """Locates one server of a replicated MariaDB. `host` is its name in its certificate."""
+
+    address: str
+    host: str = ""
+
+
+@dataclass(frozen=True)
+class Tenant:
+    """The database of one plane: where Keystone's MariaDB is, and what may be issued on its connection.
+
+    address  of the Service that leads to the primary
+    servers  those of a replicated MariaDB, in the order of its pods
+    """
+
+    plane_namespace: str
+    keystone_namespace: str
+    address: str
+    schema: str = "keystone"
+    encryption: Encryption | None = PREFERRED
+    servers: tuple[ServerAddress, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """The name of the connection and of Keystone's role on it."""
+        return database_engine.connection(self.keystone_namespace)
+
+    def connections(self, password: str) -> dict[str, dict[str, Any]]:
+        """Returns all connections by their names: first the one to the primary, and then one for each server."""
+        return {self.name: self.connection(password), **self.server_connections(password)}
+
+    def connection(self, password: str) -> dict[str, Any]:
+        """The connection to the primary, restricted to Keystone's role and this plane's orders."""
+        body = self._connection(self.address, _ONLY_THE_PRIMARY | _PRIMARYS_WAITS, password)
+        body["allowed_roles"].insert(0, self.name)
+        return body
+
+    def server_connections(self, password: str) -> dict[str, dict[str, Any]]:
+        """The connection to each server, by its name. Orders use it to close their users' connections there."""
+        connections = {}
+        for number, server in enumerate(self.servers):
+            body = self._connection(server.address, _SHORT_WAITS, password)
+            if body["tls_ca"]:
+                body["tls_server_name"] = server.host
+            connections[database_engine.server_connection(self.keystone_namespace, number)] = body
+        return connections
+
+    def _connection(self, address: str, parameters: dict[str, str], password: str) -> dict[str, Any]:
+        """All fields are written, because OpenBao keeps the old value of an omitted field."""
+        encryption = self.encryption
+        if encryption:
+            parameters = encryption.parameters | parameters
+        return {
+            "plugin_name": "mysql-database-plugin",
+            "connection_url": f"{{{{username}}}}:{{{{password}}}}@tcp({address})/?{urlencode(parameters)}",
+            "max_idle_connections": -1,  # an open session would stay on the former primary after a switchover
+            "tls_ca": encryption.authority if encryption else "",
+            "tls_server_name": encryption.server if encryption else "",
+            "username": "root",
+            "password": password,
+            "verify_connection": False,
+            "allowed_roles": [f"order.{self.plane_namespace}.*"],
+        }
+
+
+def managed_database(plane: ControlPlane) -> Database:
+    """Returns the settings of the plane's shared database. Raises InvalidSetup if they name no MariaDB."""
+    database = plane.spec.infrastructure.database
+    if database is None or not database.cluster_ref.name:
+        raise InvalidSetup(
+            f"ControlPlane {plane.key} has no spec.infrastructure.database.clusterRef: "
+            "credentials are issued for managed databases only"
+        )
+    return database
+
+
+def ca_secret_name(database: Database) -> str:
+    """Returns the name of the Secret with the CA that verifies the MariaDB, or "" if it is not verified."""
+    return database.tls.ca_bundle_secret_ref.name if database.tls.enabled else ""
+
+
+def tenant_of(
+    plane: ControlPlane,
+    mariadb_spec: Mapping[str, Any],
+    ca_secret: Mapping[str, Any] | None,
+    address: str | None = None,
+    server_addresses: Sequence[str] = (),
+) -> Tenant:
+    """Returns the plane's database as OpenBao connects to it. Raises InvalidSetup if the arguments do not fit.
+
+    ca_secret         the Secret that `ca_secret_name` names, if any
+    address           replaces the address of the MariaDB's Service
+    server_addresses  replace the addresses of its pods
+    """
+    database = managed_database(plane)
+    name = database.cluster_ref.name
+    namespace = plane.keystone_namespace
+    service = delivery.service(name, namespace, mariadb_spec)
+    return Tenant(
+        plane_namespace=plane.namespace,
+        keystone_namespace=namespace,
+        address=address or str(service),
+        schema=database.database or "keystone",
+        encryption=_encryption(database.tls, ca_secret, namespace, service.host),
+        servers=_servers(name, namespace, mariadb_spec, server_addresses),
+    )
+
+
+def _encryption(
+    tls: DatabaseTls, ca_secret: Mapping[str, Any] | None, namespace: str, server: str
+) -> Encryption | None:
+    """Returns the encryption that the plane's services use for the database."""
+    name = tls.ca_bundle_secret_ref.name
+    if not tls.mode:
+        return PREFERRED
+    if tls.mode == "disabled":
+        return None
+    if not name:
+        if tls.mode.startswith("verify"):
+            raise InvalidSetup(
+                f"spec.infrastructure.database.tls of the ControlPlane has the mode {tls.mode} and no"
+                " caBundleSecretRef, so OpenBao could not check the database's certificate: name the Secret with its"
+                " authority there"
+            )
+        return Encryption(needed=tls.mode != "prefer")
+    data = (ca_secret or {}).get("data") or {}
+    if not data.get("ca.crt"):
+        raise InvalidSetup(f"Secret {namespace}/{name} has no key ca.crt")
+    return Encryption(base64.b64decode(data["ca.crt"]).decode(), server)
+
+
+def _servers(name: str, namespace: str, spec: Mapping[str, Any], addresses: Sequence[str]) -> tuple[ServerAddress, ...]:
+    """The servers of the MariaDB with this spec. `addresses` replace the names of its pods."""
+    hosts = [server.host(namespace) for server in servers_of(name, spec)]
+    if not addresses:
+        port = delivery.service(name, namespace, spec).port
+        addresses = [f"{host}:{port}" for host in hosts]
+    elif not hosts:
+        raise InvalidSetup(f"MariaDB {namespace}/{name} has neither replication nor Galera: omit --server-address")
+    for address in addresses:
+        if Address.parse(address) is None:
+            raise InvalidSetup(f"--server-address {address!r} is not HOST:PORT; repeat the option for each server")
+    # With one address twice, a server would confirm in the place of another.
+    if not len(hosts) == len(addresses) == len(set(addresses)):
+        raise InvalidSetup(
+            f"MariaDB {namespace}/{name} has {len(hosts)} servers: give --server-address {len(hosts)} times, with"
+            " different addresses, in the order of the pods"
+        )
+    return tuple(map(ServerAddress, addresses, hosts))
