@@ -35,7 +35,7 @@ rules:
   - apiGroups: [c5c3.io]
     resources: [controlplanes]
     verbs: [list]
-  # Get: a plane's login, and the registrations of target clusters. List, as metadata only: registrations and left children.
+  # Get: a plane's login, its MariaDB's CA, and the registrations of target clusters. List, as metadata only: registrations and left children.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list]
@@ -56,6 +56,10 @@ rules:
   - apiGroups: [k8s.mariadb.com]
     resources: [databases]
     verbs: [list]
+  # The address and the servers that OpenBao's database connections must have.
+  - apiGroups: [k8s.mariadb.com]
+    resources: [mariadbs]
+    verbs: [get]
   - apiGroups: [rabbitmq.com]
     resources: [vhosts, users, permissions]
     verbs: [list]

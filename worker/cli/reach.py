@@ -97,6 +97,11 @@ class Reach:
         self._closers = AsyncExitStack()
 
     @property
+    def cluster_options(self) -> tuple[Path | None, str | None]:
+        """The values of --kubeconfig and --context, for a suggested command that has to reach the same cluster."""
+        return self._kubeconfig, self._context
+
+    @property
     def context_namespace(self) -> str:
         """The namespace of the kubeconfig's context. Empty if it has none."""
         return kubeconfigs.namespace(self._kubeconfig, self._context)

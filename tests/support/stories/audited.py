@@ -14,9 +14,10 @@ from worker.cli.audit.finding import Audited, Problem
 from worker.cli.audit.keystone import Accepted
 from worker.cli.keystone import config, login
 from worker.cli.reach import Reach, settings
-from workflows.api.kinds import SECRET_STORE
+from workflows.api.kinds import MARIADB, SECRET_STORE
 from workflows.api.requests import RESYNC_REQUESTED
 from workflows.api.tenant_store import TENANT_STORE
+from workflows.mariadbdatabase.connections import Tenant
 from workflows.reconcile.order import OrderRef
 from workflows.registry import with_planes
 
@@ -35,6 +36,8 @@ class AuditedTenant(Tenants):
         await self.turns(20, 1)
         assert ready(await self.world.live(self.service))
         await self.stores_name(self.mount)
+        await self.admin.create(MARIADB, {"metadata": {"namespace": self.plane, "name": "mariadb"}, "spec": {}})
+        self.connection = Tenant(self.plane, self.plane, f"mariadb.{self.plane}.svc:3306").connection("")
 
     async def serve(self, ref: OrderRef) -> None:
         """Reconciles an order that the story does not know, until it is Ready."""
@@ -60,7 +63,10 @@ class AuditedTenant(Tenants):
 
         auth = {"application_credential_secret" if self.api.delegated else "password": "any"}
         cloud = config.AdminCloud("https://keystone/v3", auth, "RegionOne", "public", "")
-        bao = SimpleNamespace(list=self._listed_in_openbao, url="https://openbao")
+        adapter = SimpleNamespace(namespace=None)
+        bao = SimpleNamespace(
+            list=self._listed_in_openbao, read=self._read_in_openbao, url="https://openbao", adapter=adapter
+        )
         with (
             mock.patch.object(config, "of_entry", return_value=cloud),
             mock.patch.object(login, "connect", return_value=(self.api, None)),
@@ -82,6 +88,9 @@ class AuditedTenant(Tenants):
             for (_, namespace, name), live in server.objects.items()
             if RESYNC_REQUESTED in (live["metadata"].get("annotations") or {})
         }
+
+    def _read_in_openbao(self, path: str) -> dict:
+        return {"data": {"connection_details": self.connection, "allowed_roles": self.connection["allowed_roles"]}}
 
     def _listed_in_openbao(self, path: str) -> dict | None:
         stored = [f"{self.mount}/metadata/{key}" for key in (*self.backups.bao, *self.registered.eso.bao)]

@@ -397,3 +397,10 @@ async def test_resync_leaves_out_an_order_whose_users_login_was_refused(story):
     story.keystone.remove(credential)
     assert (Problem.MISSING, *ids(story, "credential")) in await story.problems()
     assert (await story.audit(resync=True)).resynced == ()
+
+
+@story_test
+async def test_outdated_database_connection_is_a_note_and_the_audit_stays_clean(story):
+    del story.connection["max_idle_connections"]
+    found = await story.audit()
+    assert (found.clean, found.skipped, [note.problem for note in found.notes]) == (True, (), [Problem.OUTDATED])

@@ -9,12 +9,13 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 
 from rich.console import Console
 
 from activities.clients.kube.clusters import Clusters
 from worker.cli import show
-from worker.cli.audit import compare, imports, keystone, openbao, resync
+from worker.cli.audit import compare, connections, imports, keystone, openbao, resync
 from worker.cli.audit.finding import Audited, AuditFinding, Compared, Problem
 from worker.cli.audit.inventory import Inventory, labelled_as, read_inventory
 from worker.cli.audit.keystone import Accepted
@@ -34,9 +35,10 @@ CONFIRM_SECONDS = 5.0
 """The pause between the two passes."""
 _CHILDREN = "children"
 _OPENBAO = "OpenBao"
+_CONNECTIONS = "connections"
 
 Results = dict[str, Compared]
-"""The results by the comparison's name: `_CHILDREN`, `_OPENBAO`, or a plane's NAMESPACE/NAME for its Keystone."""
+"""The results by the comparison's name: one of the constants above, or a plane's NAMESPACE/NAME for its Keystone."""
 
 
 async def run(
@@ -74,7 +76,8 @@ async def audited(
     cloud = config.load(os_cloud) if os_cloud else None
     clusters = await reach.clusters()
     registry = Registry(*(workflow for workflow in reach.registry.workflows if workflow.kind.removal))
-    audit = _Audit(clusters, registry, plane, cloud, reach.settings.shared_types, accepted or Accepted())
+    shared_types = reach.settings.shared_types
+    audit = _Audit(clusters, registry, plane, cloud, shared_types, accepted or Accepted(), *reach.cluster_options)
     try:
         inventory, results = await audit.run()
     except NotDone:
@@ -108,7 +111,7 @@ def _by_order(findings: Iterable[AuditFinding]) -> tuple[AuditFinding, ...]:
 
 @dataclass(frozen=True)
 class _Audit:
-    """One audit. `plane` and `cloud` come from the options --plane and --os-cloud."""
+    """One audit. `plane`, `cloud`, `kubeconfig` and `context` come from the command's options."""
 
     clusters: Clusters
     registry: Registry
@@ -116,6 +119,8 @@ class _Audit:
     cloud: AdminCloud | None
     shared_types: Collection[str]
     accepted: Accepted
+    kubeconfig: Path | None
+    context: str | None
 
     async def run(self) -> tuple[Inventory, Results]:
         """Compares once, and repeats the comparisons that had findings. Returns the latest inventory and the results.
@@ -161,6 +166,7 @@ class _Audit:
             **{plane.key: partial(in_keystone, plane) for plane in planes},
             _CHILDREN: partial(self._children, planes, inventory),
             _OPENBAO: partial(self._in_openbao, planes, inventory),
+            _CONNECTIONS: partial(self._connections, planes),
         }
 
     async def _children(self, planes: list[ControlPlane], inventory: Inventory) -> Compared:
@@ -180,6 +186,13 @@ class _Audit:
             # The role and the backup of an order that was not listed would look left over.
             return Compared(errors=["OpenBao was not compared, because some orders could not be read"])
         return await openbao.compared(bao, self.clusters.management, planes, inventory, self.registry)
+
+    async def _connections(self, planes: list[ControlPlane]) -> Compared:
+        bao = openbao.client()
+        if bao is None:
+            return Compared()  # `_in_openbao` reports that OpenBao was skipped
+        access = connections.access_options(self.kubeconfig, self.context, bao.adapter.namespace)
+        return await connections.compared(bao, self.clusters.management, planes, access)
 
     async def _in_keystone(
         self, plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None

@@ -22,6 +22,7 @@ class Problem(Enum):
     INHERITED = "inherited"
     NOT_REVOKED = "not revoked"
     NO_ORDER = "no order"
+    OUTDATED = "outdated"
 
 
 class AuditFinding(Model):
