@@ -67,7 +67,7 @@ def _files(folder: str, *names: str) -> tuple[str, ...]:
 
 _RANDOM_STORIES = "unit/stories/test_ownership.py::test_more_random_stories_keep_the_invariants"
 _PACKAGING = (
-    *_files("unit/deploy", "render", "packages", "wheel", "standalone", "values", "people", "alerts"),
+    *_files("unit/deploy", "render", "packages", "wheel", "standalone", "values", "people", "alerts", "migration"),
     "unit/cli/test_printed_manifests.py::test_install_prints_the_charts_definitions_rights_and_policies",
     "unit/docs/test_pages.py::test_sphinx_build_has_no_warning",
 )
