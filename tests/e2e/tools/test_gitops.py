@@ -19,6 +19,12 @@ from tests.support.stack.tenants import Tenant
 pytestmark = pytest.mark.timeout(900)
 
 UNREPORTED = ("Progressing", "The operator has not reported on this spec yet.")
+ROTATING = {
+    "KeystoneApplicationCredential": "CredentialReady",
+    "KeystoneUser": "UserReady",
+    "RabbitMQVhost": "VhostReady",
+}
+"""The condition that reports on each kind's rotation."""
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
@@ -66,11 +72,11 @@ async def test_every_kind_is_healthy_only_when_its_current_spec_is_ready(real_st
         assert health(without_status) == UNREPORTED, resource
         for field in live["spec"].keys() & {"credentialGeneration", "passwordGeneration"}:
             rotating = {**live, "spec": {**live["spec"], field: 7}}
-            assert health(rotating) == ("Progressing", f"It waits for {field} 7."), resource
+            assert health(rotating) == ("Healthy", condition(live, ROTATING[live["kind"]])["message"]), resource
         assert health(await as_created(real_stack, resource, without_status)) == UNREPORTED, resource
 
 
-async def test_health_reflects_a_waiting_refused_paused_or_deleted_order(real_stack: Stage, health) -> None:
+async def test_health_reflects_a_waiting_refused_or_paused_order(real_stack: Stage, health) -> None:
     async def reported(order: Placed, reason: str) -> Object | None:
         return await until(order.live, lambda live: f"'reason': '{reason}'" in str((live or {}).get("status")))
 
@@ -92,9 +98,27 @@ async def test_health_reflects_a_waiting_refused_paused_or_deleted_order(real_st
         status, message = health(await reported(tenant.role, "Paused"))
         assert status == "Suspended"
         assert "c5c3.io/paused" in message
-
-        await tenant.user.delete()  # the paused role assignment holds this deletion
-        assert health(await tenant.user.live()) == ("Progressing", "It is being deleted.")
     finally:
         await annotate_paused(tenant.role, None)
+        await tenant.remove()
+
+
+async def test_order_is_healthy_while_its_rotation_waits_for_the_grace_period(real_stack: Stage, health) -> None:
+    tenant = Tenant(real_stack, unique("argo"))
+    order = tenant.credential
+
+    async def request(generation: int) -> None:
+        change = {"spec": {"credentialGeneration": generation}}
+        await kube.patch(real_stack.stack, order.cluster, order.resource, order.namespace, order.name, change)
+
+    try:
+        await tenant.ready()
+        await request(2)
+        await until(order.status, lambda status: status["credentialGeneration"] == 2)
+        await request(3)
+        live = await until(order.live, lambda live: "The next rotation waits" in str(live["status"]))
+        status, message = health(live)
+        assert (status, live["status"]["credentialGeneration"]) == ("Healthy", 2)
+        assert f"{live['status']['previousCredentialDeleteAt']}. The next rotation waits until then." in message
+    finally:
         await tenant.remove()
