@@ -26,7 +26,7 @@ from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Revi
 from deploy.openbao.kubernetes import Cluster, tenant
 from worker.runtime.start import Parser
 from workflows.api.tenant_store import tenant_store
-from workflows.mariadbdatabase.connections import InvalidSetup
+from workflows.delivery.database_connections import InvalidSetup
 
 STEPS = ("setup-secret-engines", "setup-auth", "setup-policies", "all")
 PROGRAM = "python -m deploy.openbao"

@@ -16,7 +16,7 @@ import requests
 from activities.clients.openbao.consistency import read_own_writes
 from deploy.openbao import layout
 from workflows.api.tenant_store import TENANT
-from workflows.mariadbdatabase.connections import Tenant
+from workflows.delivery.database_connections import Tenant
 
 
 class BootstrapError(Exception):

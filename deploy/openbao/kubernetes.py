@@ -14,7 +14,7 @@ from typing import Any
 
 from deploy.openbao.bootstrap import BootstrapError
 from workflows.api.controlplane import ControlPlane
-from workflows.mariadbdatabase.connections import Tenant, ca_secret_name, managed_database, tenant_of
+from workflows.delivery.database_connections import Tenant, ca_secret_name, managed_database, tenant_of
 
 Object = dict[str, Any]
 

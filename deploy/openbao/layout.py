@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from workflows.api.tenant_store import TENANT
-from workflows.mariadbdatabase.connections import Tenant
+from workflows.delivery.database_connections import Tenant
 
 POLICIES = Path(__file__).parent / "policies"
 # Placeholder in policies for the accessor that OpenBao generates for the kubernetes/management mount.

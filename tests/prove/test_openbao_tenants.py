@@ -19,7 +19,7 @@ from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao
 from deploy.openbao.bootstrap import Bootstrap, Connection
 from deploy.openbao.layout import MANAGEMENT
-from workflows.mariadbdatabase.connections import Tenant
+from workflows.delivery.database_connections import Tenant
 
 PARTS = ("openbao", "mariadb")
 

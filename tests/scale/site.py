@@ -34,8 +34,8 @@ from tests.support.kinds import KINDS
 from workflows.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
 from workflows.api.openbao import CLIENT, ENGINE
 from workflows.api.tenant_store import tenant_store
+from workflows.delivery.database_connections import Tenant
 from workflows.mariadbdatabase import users
-from workflows.mariadbdatabase.connections import Tenant
 from workflows.mariadbdatabase.manifests import credentials_name
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

@@ -19,18 +19,18 @@ from workflows.api.requests import LiveCredential
 from workflows.api.rotation import Lifetime
 from workflows.api.secret import URL
 from workflows.delivery.address import Address
+from workflows.delivery.mariadb import service
 from workflows.delivery.secret import WantedSecret, decide_secret
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.schema import CHARACTER_SET
-from workflows.mariadbdatabase.servers import MAY_STAY_OPEN, is_replicated
+from workflows.mariadbdatabase.servers import MAY_STAY_OPEN
 from workflows.mariadbdatabase.users import DEFAULT_TTL
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import mention
 from workflows.reconcile.times import parsed
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
-PORT = 3306
 CA = "ca.crt"
 LOGIN_KEYS = ("username", "password")
 KEYS = ("host", "port", "database", *LOGIN_KEYS)
@@ -55,13 +55,6 @@ class Content:
     address: Address
     data: Mapping[str, str]
     refreshed_at: str = ""
-
-
-def service(name: str, namespace: str, spec: Mapping[str, Any]) -> Address:
-    """Returns the address of the MariaDB's Service that accepts writes. `spec` is the MariaDB's."""
-    if is_replicated(spec):
-        name = f"{name}-primary"  # the plain Service also reaches read-only replicas
-    return Address(host=f"{name}.{namespace}.svc", port=spec.get("port") or PORT)
 
 
 def uses_service(order: DatabaseOrder) -> bool:

@@ -21,9 +21,10 @@ from activities.clients.openbao.sessions import Session
 from activities.kinds.mariadbdatabase.context import DatabaseContext, keystone_cluster, mariadb_name
 from workflows.api.kinds import MARIADB
 from workflows.delivery.database_engine import Role, on_server
+from workflows.delivery.mariadb import Server, servers_of
 from workflows.mariadbdatabase import users
 from workflows.mariadbdatabase.removal import DATABASES
-from workflows.mariadbdatabase.servers import Fault, Server, describe_unconfirmed, servers_of
+from workflows.mariadbdatabase.servers import Fault, describe_unconfirmed
 from workflows.mariadbdatabase.users import Users
 
 _log = logging.getLogger(__name__)

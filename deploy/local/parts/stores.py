@@ -15,7 +15,7 @@ from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError
 from deploy.openbao.layout import MANAGEMENT
 from workflows.api.tenant_store import tenant_store
-from workflows.mariadbdatabase.connections import ServerAddress, Tenant
+from workflows.delivery.database_connections import ServerAddress, Tenant
 
 Object = dict[str, Any]
 ESO = "external-secrets"

@@ -30,7 +30,7 @@ from tests.support.pages import blocks
 from tests.support.stack.sql_program import OBJECTS, TABLES, is_open
 from tests.unit.deploy.test_openbao_bootstrap import JWT
 from workflows.api.openbao import Bao
-from workflows.mariadbdatabase.connections import Encryption, Tenant
+from workflows.delivery.database_connections import Encryption, Tenant
 from workflows.mariadbdatabase.schema import CHARACTER_SET, COLLATION, claiming, clearing, dropping, freeing
 from workflows.mariadbdatabase.users import Users, closing, role, without_logins
 

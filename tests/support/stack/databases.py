@@ -28,7 +28,7 @@ from deploy.openbao.bootstrap import Bootstrap
 from tests.support.audit import requests
 from tests.support.stack.stage import SHARED, TARGET, Object, Placed, Stage, condition, only_in_outages, until
 from workflows.api.tenant_store import tenant_store
-from workflows.mariadbdatabase.connections import Tenant
+from workflows.delivery.database_connections import Tenant
 
 ORDERS = "mariadbdatabases.c5c3.io"
 DATABASES = "databases.k8s.mariadb.com"

@@ -17,7 +17,7 @@ from worker.cli.reach import Reach, settings
 from workflows.api.kinds import MARIADB, SECRET_STORE
 from workflows.api.requests import RESYNC_REQUESTED
 from workflows.api.tenant_store import TENANT_STORE
-from workflows.mariadbdatabase.connections import Tenant
+from workflows.delivery.database_connections import Tenant
 from workflows.reconcile.order import OrderRef
 from workflows.registry import with_planes
 

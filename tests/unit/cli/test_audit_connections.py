@@ -14,7 +14,7 @@ from deploy.openbao.__main__ import parser
 from worker.cli.audit import connections
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import MARIADB
-from workflows.mariadbdatabase.connections import InvalidSetup, tenant_of
+from workflows.delivery.database_connections import InvalidSetup, tenant_of
 
 PRIMARY = "keystone-dbs"
 PASSWORD = "s3cret"

@@ -19,8 +19,8 @@ from deploy.local.ports import is_free
 from deploy.openbao.__main__ import parser, run
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.layout import keystone_role
+from workflows.delivery.database_connections import Tenant
 from workflows.mariadbdatabase import users
-from workflows.mariadbdatabase.connections import Tenant
 
 # The server checks only the format.
 JWT = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJyZXZpZXdlciJ9.c2ln"

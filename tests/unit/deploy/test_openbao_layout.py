@@ -14,7 +14,7 @@ from deploy.openbao.__main__ import main, parser
 from deploy.openbao.bootstrap import Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
 from workflows.api.tenant_store import tenant_store
-from workflows.mariadbdatabase.connections import InvalidSetup, Tenant
+from workflows.delivery.database_connections import InvalidSetup, Tenant
 
 OWN = "{{identity.entity.aliases.auth_kubernetes_1.metadata.service_account_namespace}}"
 TEXTS = layout.policy_texts("auth_kubernetes_1")

@@ -28,7 +28,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import MARIADB, SECRET
 from workflows.api.openbao import ENGINE
 from workflows.delivery.address import Address
-from workflows.mariadbdatabase.connections import InvalidSetup, Tenant, ca_secret_name, managed_database, tenant_of
+from workflows.delivery.database_connections import InvalidSetup, Tenant, ca_secret_name, managed_database, tenant_of
 
 _UNKNOWN = "HOST:PORT"
 """The placeholder for a server's address. The setup rejects it before it writes anything."""

@@ -14,10 +14,8 @@ from urllib.parse import urlencode
 from workflows.api.controlplane import ControlPlane
 from workflows.api.openbao import READ_ONLY
 from workflows.api.plane_spec import Database, DatabaseTls
-from workflows.delivery import database_engine
+from workflows.delivery import database_engine, mariadb
 from workflows.delivery.address import Address
-from workflows.mariadbdatabase import delivery
-from workflows.mariadbdatabase.servers import servers_of
 
 
 class InvalidSetup(Exception):
@@ -158,7 +156,7 @@ def tenant_of(
     database = managed_database(plane)
     name = database.cluster_ref.name
     namespace = plane.keystone_namespace
-    service = delivery.service(name, namespace, mariadb_spec)
+    service = mariadb.service(name, namespace, mariadb_spec)
     return Tenant(
         plane_namespace=plane.namespace,
         keystone_namespace=namespace,
@@ -194,9 +192,9 @@ def _encryption(
 
 def _servers(name: str, namespace: str, spec: Mapping[str, Any], addresses: Sequence[str]) -> tuple[ServerAddress, ...]:
     """The servers of the MariaDB with this spec. `addresses` replace the names of its pods."""
-    hosts = [server.host(namespace) for server in servers_of(name, spec)]
+    hosts = [server.host(namespace) for server in mariadb.servers_of(name, spec)]
     if not addresses:
-        port = delivery.service(name, namespace, spec).port
+        port = mariadb.service(name, namespace, spec).port
         addresses = [f"{host}:{port}" for host in hosts]
     elif not hosts:
         raise InvalidSetup(f"MariaDB {namespace}/{name} has neither replication nor Galera: omit --server-address")
