@@ -139,11 +139,15 @@ async def test_tenants_trust_a_new_ca_before_keystone_uses_it(real_stack, tmp_pa
     shutil.copy(keystone.authority_pair(real_stack.stack).certificate, tmp_path / "old-ca.crt")
     async with site_with(real_stack, tmp_path, "application credential") as site:
         credential = site.tenant.credential
-        async with working_throughout(site.credentials):
-            await site.follow(trust_both)
+
+        async def restart_korc_once_both_are_trusted():
+            await until(credential.delivered, lambda now: now["cacert"] == (tmp_path / "both.crt").read_text())
             async with real_stack.without("korc", "standin-roleassignment"):
                 pass
-            await until(credential.delivered, lambda now: now["cacert"] == (tmp_path / "both.crt").read_text())
+
+        async with working_throughout(site.credentials):
+            await site.follow(trust_both)
+            await restart_korc_once_both_are_trusted()
 
         async with certificate_from(real_stack, new, tmp_path):
             await site.shell.run(
@@ -156,3 +160,4 @@ async def test_tenants_trust_a_new_ca_before_keystone_uses_it(real_stack, tmp_pa
             await until(credential.delivered, lambda now: now["cacert"] == new.certificate.read_text())
             await site.rotates()
             await site.follow(trust_both)
+            await restart_korc_once_both_are_trusted()
