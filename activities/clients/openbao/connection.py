@@ -58,6 +58,15 @@ _STALE_STANDBY = (
     " set disable_standby_reads = true in its configuration. "
 )
 
+_NO_BACKEND = "A proxy in front of OpenBao may have no backend, because OpenBao is sealed or down. "
+_CLOSED = (
+    "OpenBao may be sealed or down behind a proxy, or may have rejected a client certificate that has expired or is"
+    " from another CA"
+)
+_CERTIFICATE_REJECTED = "the server rejects a client certificate that has expired or is from another CA"
+_CERTIFICATE_ALERT = re.compile("ALERT_.*(CERTIFICATE|UNKNOWN_CA|DECRYPT_ERROR)")
+"""Matches OpenSSL's names for the TLS alerts with which a server rejects a client certificate."""
+
 _NOT_ALLOWED = "not an allowed role"
 _OLD_ONBOARDING = f"This database was onboarded before there were orders: run {ONBOARDING} once more. "
 
@@ -140,7 +149,8 @@ class OpenBaoConnection:
         text = self._redacted(_error_text(data))
         if absent and status == 404 and _NO_ROUTE not in text:
             return None
-        hint = _hint(status, path, text)
+        is_from_proxy = status == 503 and "errors" not in (_parsed(data) or {})
+        hint = _NO_BACKEND if is_from_proxy else _hint(status, path, text)
         error_type = NoConnection if database_errors.NO_CONNECTION in text else OpenBaoError
         raise error_type(
             f"{hint}OpenBao answered {status} to {method} {path}: {text}",
@@ -346,8 +356,12 @@ def _describe_cause(inner: BaseException) -> str:
     """Describes the cause, without Python object addresses."""
     text = re.sub(r"<[^>]* object at 0x[0-9a-f]+>: ?|\w+\(host='[^']*', port=\d+\): ?", "", str(inner))
     named = f"{type(inner).__name__}: {text}" if text else type(inner).__name__
-    refused = isinstance(inner, ssl.SSLError | ConnectionError | http.client.RemoteDisconnected)
-    if refused and not isinstance(inner, ssl.SSLCertVerificationError | ConnectionRefusedError):
-        # The server checks our certificate only after we start sending, so its TLS alert may be lost.
-        named += " (a client certificate that has expired, or is of another authority, is refused like this)"
+    if isinstance(inner, ssl.SSLCertVerificationError | ConnectionRefusedError):
+        return named
+    if isinstance(inner, ssl.SSLError) and _CERTIFICATE_ALERT.search(getattr(inner, "reason", None) or ""):
+        return f"{named} ({_CERTIFICATE_REJECTED})"
+    if isinstance(inner, ssl.SSLError | ConnectionError | http.client.RemoteDisconnected):
+        # A proxy without a backend closes the connection. A rejected certificate can look the same, because the
+        # server checks it only after we start sending, so its TLS alert may be lost.
+        return f"{named} ({_CLOSED})"
     return named

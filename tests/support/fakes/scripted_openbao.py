@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import http.server
 import json
 import ssl
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -77,6 +78,18 @@ class ScriptedOpenBao:
     @property
     def calls(self) -> list[str]:
         return [f"{one.method} {one.path}" for one in self.asked]
+
+
+@asynccontextmanager
+async def proxy_without_backend() -> AsyncIterator[str]:
+    """Yields the URL of a server that closes each connection during the TLS handshake, as HAProxy does."""
+
+    async def close(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(1)
+        writer.close()
+
+    async with await asyncio.start_server(close, "127.0.0.1", 0) as server:
+        yield f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
 
 @contextmanager

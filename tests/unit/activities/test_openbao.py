@@ -22,7 +22,7 @@ from opentelemetry import trace
 from prometheus_client.parser import text_string_to_metric_families
 
 from activities.clients.errors import OpenBaoError, UsersStay
-from activities.clients.openbao.connection import tls
+from activities.clients.openbao.connection import _describe_cause, tls
 from activities.clients.openbao.sessions import OpenBao
 from deploy.local.authority import authority
 from deploy.openbao.bootstrap import Connection
@@ -35,6 +35,7 @@ from tests.support.fakes.scripted_openbao import (
     TOKEN,
     ScriptedOpenBao,
     expired,
+    proxy_without_backend,
     serving,
 )
 from tests.support.telemetry import Told
@@ -451,6 +452,28 @@ async def test_expired_client_certificate_is_reported_as_a_transient_error(
     assert "client certificate that has expired" in str(error) or "certificate expired" in str(error)
     assert error.transient, "cert-manager makes a new one, and each login reads it anew"
     assert server.asked == []
+
+
+async def test_connection_closed_during_the_handshake_names_the_seal(server: ScriptedOpenBao, client: OpenBao) -> None:
+    async with proxy_without_backend() as url:
+        error = await refusal(client, server, bao=Bao(server=url))
+    assert "sealed or down behind a proxy" in str(error)
+    assert (error.transient, error.untrusted) == (True, False)
+
+
+@pytest.mark.parametrize("status_page", [b"<h1>503 Service Unavailable</h1>", b"", b'{"message": "no upstream"}'])
+async def test_503_of_a_proxy_names_the_seal(server: ScriptedOpenBao, client: OpenBao, status_page: bytes) -> None:
+    server.answer(f"POST {LOGIN}", 503, status_page)
+    assert "sealed or down" in str(await refusal(client, server))
+
+
+@pytest.mark.parametrize("alert", ["SSLV3_ALERT_CERTIFICATE_EXPIRED", "TLSV1_ALERT_UNKNOWN_CA"])
+def test_tls_alert_about_the_certificate_does_not_name_the_seal(alert: str) -> None:
+    """The error is built directly, because a real server's alert is sometimes lost."""
+    error = ssl.SSLError()
+    error.reason = alert
+    assert "client certificate" in _describe_cause(error)
+    assert "sealed" not in _describe_cause(error)
 
 
 @pytest.mark.row("B03")

@@ -107,6 +107,11 @@ async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Chec
 
 
 _DECLINES = "OpenBao at {} listens and requires a client certificate, so its seal was not checked"
+_CLOSES = (
+    "OpenBao at {} closed the connection, so its seal was not checked. Either it requires a client certificate, or it"
+    " is sealed or down behind a proxy"
+)
+_CHECK_SEAL = "run `bao status` on each OpenBao server, and unseal or start it"
 _UNHEALTHY = {501: "is not initialized", 503: "is sealed"}
 
 
@@ -119,14 +124,20 @@ async def health(server: str) -> list[Check]:
         ):
             status = answer.status
             body = await answer.text()
-    except aiohttp.ClientSSLError:
-        return [skip(AREA, _DECLINES.format(server))]
+    except aiohttp.ClientSSLError as error:
+        return [_unchecked(server, error)]
     except (aiohttp.ClientConnectorError, TimeoutError) as error:
+        if isinstance(error.__cause__, ConnectionResetError):
+            # OpenBao itself completes the handshake or sends an alert, even while it is sealed.
+            text = f"OpenBao at {server} may be sealed or down behind a proxy: the TLS handshake was cut off"
+            return [warn(AREA, text, _CHECK_SEAL)]
         where = urlsplit(server).netloc
         text = f"OpenBao at {where} is unreachable from here ({type(error).__name__}); rely on its stores' conditions"
         return [warn(AREA, text, "run this in the worker's pod, where that name is known")]
-    except (aiohttp.ClientError, OSError):
-        return [skip(AREA, _DECLINES.format(server))]
+    except (aiohttp.ClientError, OSError) as error:
+        return [_unchecked(server, error)]
+    if status == 503 and '"sealed"' not in body:
+        return [fail(AREA, f"OpenBao at {server} is sealed or down: a proxy in front of it answers 503", _CHECK_SEAL)]
     if status in _UNHEALTHY:
         return [
             fail(AREA, f"OpenBao at {server} {_UNHEALTHY[status]}", "bao operator unseal (docs of your installation)")
@@ -134,6 +145,12 @@ async def health(server: str) -> list[Check]:
     if status >= 400:
         return [warn(AREA, f"OpenBao at {server} answers its health with {status}", "see its log")]
     return [ok(AREA, f"OpenBao at {server} is unsealed"), *versions.OPENBAO.checks(_version(body), server)]
+
+
+def _unchecked(server: str, error: Exception) -> Check:
+    """Reports a closed connection. Only a TLS alert shows that the missing client certificate was the cause."""
+    text = _DECLINES if "_ALERT_" in str(error) else _CLOSES
+    return skip(AREA, text.format(server))
 
 
 def _version(body: str) -> str:
