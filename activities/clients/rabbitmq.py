@@ -22,6 +22,8 @@ from yarl import URL
 from workflows.delivery.address import Address
 
 SECONDS = 3.0
+_LIST_SECONDS = 30.0
+"""The time limit for a list that covers the whole broker, which may have thousands of vhosts."""
 
 
 class NoAnswer(Exception):
@@ -133,12 +135,16 @@ class Management:
         self._tls = tls
         self._server_name = name
 
-    async def get(self, *path: str, columns: str) -> Any:
+    async def get(self, *path: str, columns: str, seconds: float = SECONDS) -> Any:
         """Returns the document at this path below /api, or None if the broker has no such object. Raises `NoAnswer`."""
         url = f"{self._url}/api/{'/'.join(quote(part, safe='') for part in path)}?disable_stats=true&columns={columns}"
         try:
             async with self._session.get(
-                URL(url, encoded=True), ssl=self._tls, server_hostname=self._server_name, allow_redirects=False
+                URL(url, encoded=True),
+                ssl=self._tls,
+                server_hostname=self._server_name,
+                allow_redirects=False,
+                timeout=aiohttp.ClientTimeout(total=seconds, sock_connect=SECONDS),
             ) as response:
                 if response.status not in (200, 404):
                     raise NoAnswer(f"it answers with {response.status}")
@@ -151,6 +157,34 @@ class Management:
         if not isinstance(document, dict) or document.get("error") not in ("Object Not Found", "not_found"):
             raise NoAnswer("it answers with a 404 that is not RabbitMQ's")
         return None
+
+    async def cluster_id(self) -> str:
+        """Returns the id that the cluster generated when it was formed, or an empty string. Raises `NoAnswer`."""
+        parameter = await self.get("global-parameters", "internal_cluster_id", columns="value")
+        return str(parameter.get("value", "")) if isinstance(parameter, dict) else ""
+
+    async def nodes(self) -> dict[str, bool]:
+        """Returns whether each member of the cluster is running, as one node sees it. Raises `NoAnswer`."""
+        # The broker waits for members that do not answer, so this list can be slow too.
+        return {node["name"]: bool(node["running"]) for node in await self._list("nodes", "name", "running")}
+
+    async def vhosts_tagged(self, tag: str) -> frozenset[str]:
+        """Returns the names of the vhosts that have this tag. Raises `NoAnswer`."""
+        vhosts = await self._list("vhosts", "name", optional=("tags",))
+        return frozenset(vhost["name"] for vhost in vhosts if tag in (vhost.get("tags") or ()))
+
+    async def permissions(self) -> dict[str, set[str]]:
+        """Returns the vhosts on which each user has a permission. Raises `NoAnswer`."""
+        vhosts: dict[str, set[str]] = {}
+        for permission in await self._list("permissions", "user", "vhost"):
+            vhosts.setdefault(permission["user"], set()).add(permission["vhost"])
+        return vhosts
+
+    async def _list(self, path: str, *columns: str, optional: tuple[str, ...] = ()) -> list[dict[str, Any]]:
+        rows = await self.get(path, columns=",".join(columns + optional), seconds=_LIST_SECONDS)
+        if isinstance(rows, list) and all(isinstance(row, dict) and row.keys() >= set(columns) for row in rows):
+            return rows
+        raise NoAnswer("its answer is not RabbitMQ's")
 
     async def has_alarm(self) -> bool:
         """True if a node is short of memory or disk space, so that the broker blocks publishers. Raises NoAnswer."""

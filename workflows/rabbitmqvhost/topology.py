@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET, Kind
@@ -49,6 +49,32 @@ MADE_FOR = "c5c3.io/order-uid"
 _REFUSAL = re.compile(r"(?:Error|status code) 4(?!01)[0-9]{2}\b(?!.*vhost_or_user_not_found)")
 """Matches a 4xx answer of the broker that a retry cannot change. A 401 and a missing vhost or user can pass."""
 
+_VHOST_NAME = "(?P<vhost>[a-z0-9][a-z0-9.-]*-[0-9a-f]{8})"
+_GENERATION = "(?P<generation>[1-9][0-9]{0,18})"
+
+
+class IssuedUser(NamedTuple):
+    """One generation of a vhost's user. It maps names back to their vhost, for callers that have no order."""
+
+    vhost: str
+    generation: int
+
+    @property
+    def name(self) -> str:
+        return f"{self.vhost}-v{self.generation}"
+
+    @staticmethod
+    def parse(name: str) -> IssuedUser | None:
+        """Parses the name of a user in the broker. Returns None if no order issues such a name."""
+        match = re.fullmatch(f"{_VHOST_NAME}-v{_GENERATION}", name)
+        return IssuedUser(match["vhost"], int(match["generation"])) if match else None
+
+    @staticmethod
+    def of_child(child: Child) -> IssuedUser | None:
+        """Returns the user that a User object declares, or None if the object is not named like an order's child."""
+        match = re.fullmatch(f"{_VHOST_NAME}-vhost-(?:{USER}|{STRAY}){_GENERATION}", child.metadata.name)
+        return IssuedUser(match["vhost"], int(match["generation"])) if match else None
+
 
 def marks(order: OrderRef, uid: str) -> Marks:
     return delivering_marks("vhost", order, uid)
@@ -66,7 +92,7 @@ class Topology:
         return self.children.marks.prefix.removesuffix("-vhost-")
 
     def user_name(self, number: int) -> str:
-        return f"{self.vhost_name}-v{number}"
+        return IssuedUser(self.vhost_name, number).name
 
     def generation_of(self, user_name: str) -> int:
         """Returns the generation of the broker's user with this name, or 0 if the order never uses that name."""
@@ -111,6 +137,12 @@ class Topology:
 def cluster_of(child: Child) -> str:
     """Returns the name of the RabbitmqCluster that this child refers to."""
     return str((child.spec.get("rabbitmqClusterReference") or {}).get("name", ""))
+
+
+def vhost_of(child: Child) -> str:
+    """Returns the vhost that a Vhost object declares. It is empty if the object is not named like an order's child."""
+    match = re.fullmatch(f"{_VHOST_NAME}-vhost-vhost", child.metadata.name)
+    return match["vhost"] if match else ""
 
 
 def decide_child(wanted: Body, marks: Marks, seen: Seen, new: Body | None = None) -> ChildState:

@@ -69,5 +69,5 @@ async def test_outside_the_cluster_doctor_sends_no_password_to_the_brokers_in_cl
     assert "rabbitmq-diagnostics" in check.text
 
 
-async def test_a_broker_without_ordered_vhosts_is_not_asked():
+async def test_a_broker_without_ordered_vhosts_is_not_asked_for_alarms():
     assert await brokers.checks(WithBroker({}), PLANE, []) == []

@@ -1,4 +1,4 @@
-"""Asks the brokers of ordered vhosts for a memory or disk alarm.
+"""Connects the doctor to the brokers, and asks those of ordered vhosts for a memory or disk alarm.
 
 An alarm blocks the publishers of all vhosts. Logins still work, so the orders stay Ready.
 """
@@ -6,7 +6,10 @@ An alarm blocks the publishers of all vhosts. Logins still work, so the orders s
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+import shlex
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from activities.clients import rabbitmq
@@ -19,31 +22,68 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import RABBITMQ_VHOST
 
 
-async def checks(management: Cluster, plane: ControlPlane, orders: Sequence[Order]) -> list[Check]:
-    messaging = plane.spec.infrastructure.messaging
-    has_vhosts = any(order.kind == RABBITMQ_VHOST.kind and order.control_plane == plane.key for order in orders)
-    if not has_vhosts or messaging is None or not messaging.cluster_ref.name:
-        return []
-    name = messaging.cluster_ref.name
-    on_node = f"kubectl -n {plane.namespace} exec {name}-server-0 -- rabbitmq-diagnostics check_alarms"
-    unchecked = f"{plane.key}: its broker was not checked for an alarm"
+class BrokerRef(NamedTuple):
+    """Identifies a RabbitmqCluster."""
 
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"RabbitmqCluster {self.namespace}/{self.name}"
+
+    def command(self, *words: str, node: int = 0) -> str:
+        """Returns a quoted shell command that runs `words` in one of the broker's pods."""
+        return shlex.join(["kubectl", "-n", self.namespace, "exec", f"{self.name}-server-{node}", "--", *words])
+
+
+class Unreachable(Exception):
+    """The doctor cannot query a broker. The text gives the cause, and `gone` is True if the broker does not exist."""
+
+    def __init__(self, cause: str, *, gone: bool = False) -> None:
+        super().__init__(cause)
+        self.gone = gone
+
+
+def of_plane(plane: ControlPlane) -> BrokerRef | None:
+    messaging = plane.spec.infrastructure.messaging
+    if messaging is None or not messaging.cluster_ref.name:
+        return None
+    return BrokerRef(plane.namespace, messaging.cluster_ref.name)
+
+
+@asynccontextmanager
+async def connect(management: Cluster, ref: BrokerRef) -> AsyncIterator[tuple[broker.Broker, rabbitmq.Management]]:
+    """Yields the broker and a session with its management API. Raises `Unreachable`, also for a failed request."""
     try:
-        located = await broker.find(management, plane.namespace, name)
+        located = await broker.find(management, *ref)
     except broker.NoBroker as error:
-        return [skip(AREA, f"{unchecked}: {error}")]
+        raise Unreachable(str(error).removesuffix("."), gone=error.gone) from None
     if _is_service(located.bus.management_url) and "KUBERNETES_SERVICE_HOST" not in os.environ:
         # Outside the cluster the name may lead to another server, which would receive the administrator's password.
-        return [skip(AREA, f"{unchecked}, because only pods reach it. To check it: {on_node}")]
+        raise Unreachable("only pods can reach its management API")
     try:
         async with located.api() as api:
-            has_alarm = await api.has_alarm()
+            yield located, api
     except (rabbitmq.NoAnswer, TimeoutError) as error:
-        return [skip(AREA, f"{unchecked} ({str(error) or 'no answer'}). To check it: {on_node}")]
+        raise Unreachable(f"the request to its management API failed ({str(error) or 'no answer'})") from None
+
+
+async def checks(management: Cluster, plane: ControlPlane, orders: Sequence[Order]) -> list[Check]:
+    ref = of_plane(plane)
+    has_vhosts = any(order.kind == RABBITMQ_VHOST.kind and order.control_plane == plane.key for order in orders)
+    if not has_vhosts or ref is None:
+        return []
+    on_node = ref.command("rabbitmq-diagnostics", "check_alarms")
+    try:
+        async with connect(management, ref) as (_, api):
+            has_alarm = await api.has_alarm()
+    except Unreachable as error:
+        advice = "" if error.gone else f". To check it: {on_node}"
+        return [skip(AREA, f"{plane.key}: its broker was not checked for an alarm: {error}{advice}")]
     if has_alarm:
-        text = f"{plane.key}: {located.bus} has a memory or disk alarm, which blocks the publishers of all vhosts"
+        text = f"{plane.key}: {ref} has a memory or disk alarm, which blocks the publishers of all vhosts"
         return [fail(AREA, text, f"empty the longest queues, or add memory or disk space. To see which: {on_node}")]
-    return [ok(AREA, f"{plane.key}: {located.bus} has no alarm")]
+    return [ok(AREA, f"{plane.key}: {ref} has no alarm")]
 
 
 def _is_service(url: str) -> bool:

@@ -1,7 +1,7 @@
 """Checks each ControlPlane's credential, assignments, CA bundles, database, broker and secret stores.
 
 These Secrets are read: those with a CA bundle, for its size; a served plane's application credential, because only its
-token shows a restriction; and the broker's, because only its administrator can ask for alarms.
+token shows a restriction; and the broker's, because only its administrator can list its alarms, nodes and users.
 """
 
 from __future__ import annotations
@@ -13,10 +13,11 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 
 from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
 from worker.cli.doctor.orders import systems
-from worker.cli.doctor.plane import brokers, spelling, stores
+from worker.cli.doctor.plane import broker_nodes, broker_users, brokers, spelling, stores
 from worker.cli.doctor.plane.stores import AREA, not_ready
 from worker.cli.errors import NotDone
 from worker.cli.keystone import authority, login, stored
@@ -48,11 +49,22 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     parts = (_credential, _application_credential, _bundles, _database)
     pending = [part(clusters, plane) for plane in planes for part in parts]
     pending += [brokers.checks(clusters.management, plane, orders) for plane in planes]
+    pending.append(_brokers(clusters.management, planes))
     pending.append(stores.checks(clusters.management, planes, systems.admitted(orders, planes)))
     results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
     results += map(_duplicates, planes)
     results += map(_unversioned_address, planes)
     results += map(spelling.checks, listed)
+    return [check for result in results for check in result]
+
+
+async def _brokers(management: Cluster, planes: Sequence[ControlPlane]) -> list[Check]:
+    """Checks the nodes and users of each broker, also if it has no order, because a user can outlive its order."""
+    vhosts = await broker_users.vhost_objects(management)
+    refs = broker_users.brokers_in_use(planes, vhosts)
+    pending = [broker_nodes.checks(management, ref) for ref in refs]
+    pending.append(broker_users.checks(management, refs, vhosts))
+    results = await asyncio.gather(*(guarded(AREA, checking) for checking in pending))
     return [check for result in results for check in result]
 
 
