@@ -19,18 +19,20 @@ from tests.support.stack.stage import unique, until
 
 pytestmark = pytest.mark.timeout(600)
 
+_LOG = "haproxy.log"
 _STORES = "secretstores.external-secrets.io"
 _CONFIGURATION = """defaults
   mode {mode}
   retries 0
   timeout connect 5s
+  timeout check 5s
   timeout client 1m
   timeout server 1m
 
 listen openbao
   bind {address} {bind_options}
   option httpchk GET /v1/sys/health
-  server openbao 127.0.0.1:{port} check inter 200ms fall 1 rise 1 {tls} ca-file {authority} crt client.pem
+  server openbao 127.0.0.1:{port} check inter 2s fall 2 rise 1 {tls} ca-file {authority} crt client.pem
 """
 
 
@@ -52,9 +54,9 @@ async def haproxy(stack: Stack, folder: Path, mode: str) -> AsyncIterator[str]:
             authority=authority,
         )
     (folder / "haproxy.cfg").write_text(configuration)
-    process = await asyncio.create_subprocess_exec(
-        HAPROXY.program(stack.home), "-db", "-f", "haproxy.cfg", cwd=folder, env=HAPROXY.variables(stack.home)
-    )
+    argv = (HAPROXY.program(stack.home), "-db", "-f", "haproxy.cfg")
+    with (folder / _LOG).open("w") as log:
+        process = await asyncio.create_subprocess_exec(*argv, cwd=folder, env=HAPROXY.variables(stack.home), stderr=log)
 
     async def is_listening() -> bool:
         try:
@@ -90,8 +92,9 @@ async def test_order_and_doctor_name_the_seal_if_the_proxy_has_no_backend(real_s
         healthy = await run(real_stack.stack, "doctor", "-o", "json")
 
         async with sealed(real_stack):
-            report = await run(real_stack.stack, "doctor", "-o", "json")
+            await until(lambda: asyncio.to_thread((tmp_path / _LOG).read_text), lambda log: "code: 503" in log)
             await order.handle.signal("resync")
+            report = await run(real_stack.stack, "doctor", "-o", "json")
             message = (await order.reads("DatabaseReady", "OpenBaoError"))["message"]
 
     host = url.removeprefix("https://")
