@@ -52,6 +52,8 @@ async def build_korc_login(ctx: StepContext, series: Series, password: str) -> K
         return None
     login = Login(
         children=series.children,
+        order_id=series.order_id,
+        user_order_id=series.user_order_id,
         content=fingerprints(values),
         user_id=user_id,
         project_id=project_id,

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 from workflows.api.child import Child
+from workflows.api.kinds import KEYSTONE_USER
 from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import CredentialStatus, Lifetime, Schedule
@@ -161,6 +162,8 @@ def series(
     return Series(
         children=children,
         title=f"{ref.kind} {ref.key}",
+        order_id=ref.workflow_id,
+        user_order_id=ref.model_copy(update={"kind": KEYSTONE_USER.kind, "name": spec.user_ref.name}).workflow_id,
         holder=str(member),
         user_ref=member.user_children.name("user"),
         scope=(member.user.user_id or "", member.project.project_id),

@@ -104,7 +104,7 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
             generation += 1
 
     user = provisioning.decide_probed(order.inputs.ref, _user(order, generation), seen)
-    applied = passwords.decide_applied(children, generation, live, seen.now)
+    applied = passwords.decide_applied(order.inputs.ref, children, generation, live, seen.now)
     secret = ChildState(phase=Phase.READY)
     if passwords.needs_secret(user, live, applied):
         secret = passwords.decide_secret(children, generation, live, seen)

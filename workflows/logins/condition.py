@@ -62,7 +62,10 @@ def working(generations: Generations, reporting: Reporting, message: str, waits_
     if generations.in_grace and delete_at:
         message += f" Generation {generations.previous} is deleted at {rfc3339(delete_at)}."
         if generations.live and generations.due:
-            message += " The next rotation waits until then. `c5c3-orders rotate --now` ends that wait."
+            command = f"c5c3-orders rotate --now {generations.terms.order_id}"
+            message += (
+                f" The next rotation waits until then. `{command}` rotates now, and revokes all older credentials."
+            )
 
     dates = [generations.next_date, _revocation_deadline(generations)]
     if waits_for and generations.live:

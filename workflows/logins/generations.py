@@ -75,6 +75,8 @@ class Series(Terms):
     """Describes the application credentials that an order is to have.
 
     title             names the order in a credential's description in Keystone
+    order_id          the order's workflow id, for suggested commands
+    user_order_id     the workflow id of the order that has created the user
     holder            names user and project in messages
     user_ref          the name of the K-ORC User
     scope             the user's id, the project's id, and any role names. A change replaces the credential at once
@@ -85,6 +87,8 @@ class Series(Terms):
     """
 
     title: str
+    order_id: str
+    user_order_id: str
     holder: str
     user_ref: str
     scope: tuple[str, ...]

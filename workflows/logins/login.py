@@ -49,12 +49,16 @@ class PasswordState(Enum):
 class Login:
     """The user's password login on a project, which K-ORC is to use.
 
-    content       the fingerprints of the values that the Secret is to have
-    grace_period  that of the order's credentials
-    grants        a text that changes whenever a role of the user is bound
+    order_id       the order's workflow id, for suggested commands
+    user_order_id  the workflow id of the order that has created the user
+    content        the fingerprints of the values that the Secret is to have
+    grace_period   that of the order's credentials
+    grants         a text that changes whenever a role of the user is bound
     """
 
     children: Manifests
+    order_id: str
+    user_order_id: str
     content: Mapping[str, str]
     user_id: str
     project_id: str
@@ -258,7 +262,7 @@ def _refused(login: Login, cause: str, seen: Seen, *writes: Write) -> ChildState
     if cause in _DISABLED:
         message += f", because the {cause} is disabled. The order goes on once Keystone's administrator has enabled it."
     elif refusal := login.refusal(seen):
-        message += f". {refusal.message}"
+        message += f". {refusal.message(login.order_id, login.user_order_id)}"
     else:
         message += "."  # the refusal has yet to be recorded
     return ChildState(phase=Phase.FAILED, message=message, writes=writes)

@@ -19,6 +19,7 @@ from workflows.children.state import ChildState, Phase, applies
 from workflows.keystone import korc
 from workflows.reconcile.decision import Act, Write, annotate, write
 from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import describe_foreign_child
 from workflows.reconcile.times import rfc3339
 
@@ -140,7 +141,7 @@ def decide_secret(
     return ChildState(phase=Phase.WAITING, message=message, writes=(rewrite,), child=live)
 
 
-def decide_applied(children: Manifests, number: int, user: Child | None, now: datetime) -> ChildState:
+def decide_applied(order: OrderRef, children: Manifests, number: int, user: Child | None, now: datetime) -> ChildState:
     """Returns a state that is ready while Keystone has this generation's password, and it has not expired."""
     if user is None or not is_applied(children, user, number):
         name = children.name(f"{STEM}{number}")
@@ -155,7 +156,7 @@ def decide_applied(children: Manifests, number: int, user: Child | None, now: da
         f"Keystone refuses the user's password, which expired at {rfc3339(expiry)}, by a rule under"
         " [security_compliance]. Exempt the user (openstack user set --ignore-password-expiry"
         f" --ignore-change-password-upon-first-use {user.status.id}), and then ask for a new password"
-        " (c5c3-orders rotate)."
+        f" (c5c3-orders rotate {order.workflow_id})."
     )
     return ChildState(phase=Phase.FAILED, message=message, child=user)
 

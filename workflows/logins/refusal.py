@@ -66,15 +66,16 @@ class Refusal:
         change = {"metadata": {"annotations": annotations}}
         return patch(reference_to(self.secret), change, log="trying the user's refused login again")
 
-    @property
-    def message(self) -> str:
+    def message(self, order_id: str, user_order_id: str) -> str:
+        """Returns the causes and next steps. The arguments are the workflow ids of this order and of its user's."""
+        resync = f"`c5c3-orders resync {order_id}`"
         if self.next_try is None:
-            when = f"It was tried {_MOST_RETRIES} more times, and only `c5c3-orders resync` tries it again"
+            when = f"It was tried {_MOST_RETRIES} more times, and only {resync} tries it again"
         else:
-            when = f"It is tried again at {rfc3339(self.next_try)}, or by `c5c3-orders resync`"
+            when = f"It is tried again at {rfc3339(self.next_try)}, or by {resync}"
         return (
             f"{_CAUSES} {when}; more tries could lock the user out. If the password was changed in Keystone, run"
-            " `c5c3-orders rotate` for the KeystoneUser or KeystoneService that has made the user."
+            f" `c5c3-orders rotate {user_order_id}`."
         )
 
     @property

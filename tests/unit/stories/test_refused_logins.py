@@ -63,7 +63,9 @@ async def test_wrong_password_is_tried_three_more_times_and_once_for_each_resync
     assert logins() == 2
     await story.turns(60, HOUR)
     assert logins() == 5
-    assert "only `c5c3-orders resync`" in (await reported(story, credential(story)))[1]
+    _, message = await reported(story, credential(story))
+    assert f"only `c5c3-orders resync {credential(story).workflow_id}`" in message
+    assert f"`c5c3-orders rotate {story.part('one', 'user').workflow_id}`" in message
     await story.is_resynced()
     await story.turns(20, HOUR)
     assert logins() == 6

@@ -38,6 +38,8 @@ class Story:
         )
         self.login = Login(
             children=self.series.children,
+            order_id=self.series.order_id,
+            user_order_id=self.series.user_order_id,
             content=LOGIN,
             user_id="user",
             project_id="project",

@@ -156,7 +156,7 @@ def _states(order: ServiceOrder, account: Account, password: WantedPassword, dom
         user = replace(user, writes=())
 
     live_user = order.children.own(KORC_USER, "user", seen)
-    applied = passwords.decide_applied(order.children, password.generation, live_user, seen.now)
+    applied = passwords.decide_applied(order.ref, order.children, password.generation, live_user, seen.now)
     secret = _READY
     if project_is_ours and passwords.needs_secret(user, live_user, applied):
         secret = passwords.decide_secret(order.children, password.generation, live_user, seen, adopt=account.adopt)

@@ -84,6 +84,8 @@ def series(order: ServiceOrder, account: Account, status: AccountStatus) -> Seri
     return Series(
         children=order.children,
         title=f"{order.ref.kind} {order.ref.key}",
+        order_id=order.ref.workflow_id,
+        user_order_id=order.ref.workflow_id,
         holder=f"user {account.effective_user(order.ref.name)!r} on project {account.project.name!r}",
         user_ref=order.children.name("user"),
         scope=(status.user_id, status.project_id, *roles),
