@@ -9,6 +9,7 @@ from workflows.api.child import Child
 from workflows.api.orders.keystoneservice import Catalog, CatalogStatus, EndpointStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase
+from workflows.keystone import recreate
 from workflows.keystone.child import reasons_by_phase
 from workflows.keystone.provision import adoption, provisioning
 from workflows.keystone.services import same_type
@@ -65,7 +66,7 @@ def _decide_service(order: ServiceOrder, entry: Entry, seen: Seen) -> ChildState
     probed = entry.probed(
         remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under"
         " another serviceName. An adopted service is deleted with the order, and so are all its endpoints.",
-        recreate="Take spec.catalog out of the order, wait until it reads CatalogNotDeclared, and put it back.",
+        recreate=recreate.catalog(order.spec) if order.spec else "",
     )
     return provisioning.decide_probed(order.ref, probed, seen)
 

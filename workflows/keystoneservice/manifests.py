@@ -21,7 +21,7 @@ from workflows.api.kinds import (
     KORC_ROLE_ASSIGNMENT,
     KORC_USER,
 )
-from workflows.api.orders.keystoneservice import Account, Catalog
+from workflows.api.orders.keystoneservice import Account, Catalog, KeystoneServiceSpec
 from workflows.children.manifests import Manifests
 from workflows.delivery.secret import delivered_name
 from workflows.keystone.manifests import imported, managed
@@ -43,6 +43,7 @@ class ServiceOrder:
     """The facts about a KeystoneService and its plane from which all its manifests are built.
 
     namespace_uid  empty if the worker may not read namespaces
+    spec           only for messages whose advice depends on the other blocks
     domain_in_use  the name of the K-ORC Domain that the existing User or Project refers to; empty if there is none
     inherited      the order's labels and annotations that are copied to the delivered Secret
     """
@@ -53,6 +54,7 @@ class ServiceOrder:
     plane: ControlPlane
     domain_in_use: str = ""
     inherited: Inherited = field(default_factory=Inherited)
+    spec: KeystoneServiceSpec | None = None
     paused: bool = False
 
     @cached_property

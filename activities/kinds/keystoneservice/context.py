@@ -73,6 +73,7 @@ class ServiceContext(StepContext):
             namespace_uid=order.namespace_uid,
             plane=self.plane,
             inherited=order.inherited,
+            spec=self.spec,
             paused=bool(order.paused),
         )
 

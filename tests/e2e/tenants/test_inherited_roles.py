@@ -37,6 +37,6 @@ async def test_a_deletion_names_an_inherited_grant_and_ends_once_it_is_removed(r
     findings = json.loads(await shell.run("c5c3-orders audit --plane openstack/cp -o json || true"))["findings"]
     for role in roles:
         (finding,) = (each for each in findings if (each["problem"], each["order"]) == ("inherited", role.workflow_id))
-        await shell.run(f"OS_CLOUD=admin {finding['remedy']}")
+        await shell.run(f"OS_CLOUD=admin {finding['remedy'].partition('subprojects: ')[2]}")
     await asyncio.gather(*(role.gone(120) for role in roles))
     assert await before.roles() == await after.roles() == set()

@@ -142,10 +142,10 @@ async def test_groups_trusts_and_other_logins_of_ordered_users_are_reported(stor
     remedies = sorted(each.remedy for each in (await story.audit()).findings)
     (group,) = story.api.members
     assert remedies == [
+        "If that is not intended, delete it permanently: openstack credential delete key",
+        "If that is not intended, delete it permanently: openstack credential delete seed",
+        f"If that is not intended: openstack group remove user {group} {user}",
         "If that is not intended: openstack trust delete live",
-        "openstack credential delete key",
-        "openstack credential delete seed",
-        f"openstack group remove user {group} {user}",
     ]
     # One request for each ordered user. The second pass asks only for the user with the findings.
     assert sum(path.endswith("/application_credentials") for path in story.api.requested) == 2 + 1
@@ -222,7 +222,7 @@ async def test_endpoint_that_was_moved_to_another_service_is_reported_and_resync
     await story.serve(ref)
     (endpoint,) = story.keystone.list("Endpoint", {})
     fields = story.keystone.rows[endpoint].fields
-    remedy = f"openstack endpoint set --service {fields['serviceID']} {endpoint}"
+    remedy = f"openstack endpoint set --service={fields['serviceID']} {endpoint}"
     fields["serviceID"] = story.keystone.add("Service", "theirs", type="image")
 
     found = await story.audit(resync=True)
@@ -361,7 +361,7 @@ async def test_existing_project_is_compared_by_name_and_domain_and_its_members_a
     assert (found.clean, found.notes) == (True, ())
     assert f"/users/{alice}" not in story.api.requested
 
-    for id_, remedy in ((project, "project set --name books"), (corp, "domain set --name corp")):
+    for id_, remedy in ((project, "project set --name=books"), (corp, "domain set --name=corp")):
         fields = keystone.rows[id_].fields
         name, fields["name"] = fields["name"], "other"
         (finding,) = (await story.audit()).findings

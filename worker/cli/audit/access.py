@@ -17,6 +17,7 @@ from workflows.keystone.provision import adoption
 
 Ids = Mapping[tuple[Kind, str], str]
 """The Keystone ids of children, by kind and name."""
+_DELETE = "If that is not intended, delete it permanently"
 
 
 def findings(
@@ -180,7 +181,8 @@ def _inherited(owned: Owned, grant: Grant, state: KeystoneState) -> AuditFinding
         f"{_actor(grant, state)} has {_role_and_place(grant, state)} as an inherited grant. K-ORC takes it for the"
         " ordered role, and can neither grant nor revoke that role"
     )
-    return owned.finding(Problem.INHERITED, text, _command("remove", grant))
+    remedy = f"Revoke the inherited grant, which also removes the role on all subprojects: {_command('remove', grant)}"
+    return owned.finding(Problem.INHERITED, text, remedy)
 
 
 def _unordered_role(
@@ -191,7 +193,7 @@ def _unordered_role(
     if owned is None or state.is_gone(grant.scope, grant.scope_id):  # Keystone may keep the row of a deleted project
         return
     text = f"{_actor(grant, state)} has {_role_and_place(grant, state)}"
-    yield owned.finding(Problem.UNORDERED, text, _command("remove", grant))
+    yield owned.finding(Problem.UNORDERED, text, f"If that is not intended: {_command('remove', grant)}")
 
 
 def _unordered_logins(
@@ -210,13 +212,15 @@ def _unordered_logins(
         named = f"user {adoption.name_of(owned.child)!r}"
         for group in state.groups.get(id_, ()):
             text = f"{named} is a member of group {group['name']!r}"
-            yield owned.finding(Problem.UNORDERED, text, f"openstack group remove user {group['id']} {id_}")
+            remedy = f"If that is not intended: openstack group remove user {group['id']} {id_}"
+            yield owned.finding(Problem.UNORDERED, text, remedy)
         for row in state.credentials.get(id_, ()):
             if row["id"] not in ordered and (id_, row["name"]) not in sought:
                 text = f"{named} has the application credential {row['name']!r}"
                 # `openstack` deletes only the credentials of the user that is logged in.
                 url = f"{state.url}/users/{id_}/application_credentials/{row['id']}"
-                yield owned.finding(Problem.UNORDERED, text, login.curl("DELETE", url))
+                remedy = f"{_DELETE} ({login.PRIVATE_CA}): {login.curl('DELETE', url)}"
+                yield owned.finding(Problem.UNORDERED, text, remedy)
         for row in state.trusts.get(id_, ()):
             trustee = row["trustee_user_id"]
             if trustee not in state.trustees:
@@ -229,4 +233,4 @@ def _unordered_logins(
                 yield owned.finding(Problem.UNORDERED, text, remedy)
         for type_, credential in state.keys.get(id_, ()):
             text = f"{named} has the {type_.upper()} credential {credential}"
-            yield owned.finding(Problem.UNORDERED, text, f"openstack credential delete {credential}")
+            yield owned.finding(Problem.UNORDERED, text, f"{_DELETE}: openstack credential delete {credential}")

@@ -19,8 +19,9 @@ from worker.cli.keystone.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.api.lockout import Lockout
+from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.children.state import command_to_recreate
-from workflows.keystone import korc
+from workflows.keystone import korc, recreate
 from workflows.keystone.provision import adoption
 from workflows.keystone.resync import messages, record
 from workflows.lockout.projects import is_made
@@ -38,8 +39,7 @@ _KEYSTONE_FIELDS = {"serviceID": "service_id"}
 _ORDER_AGAIN = "Delete the order and create it again, and likewise the orders that refer to it."
 _ELSEWHERE = (
     "This Keystone has none of the plane's resources. If the plane or --os-cloud names another Keystone than before,"
-    " change that back, because a deletion would leave the access in the former one. Only if the resources are gone:"
-    f" {_ORDER_AGAIN}"
+    " change that back, because a deletion would leave the access in the former one. Only if the resources are gone: "
 )
 
 Resources = dict[str, dict[str, Owned]]
@@ -89,11 +89,14 @@ def findings(
     of_all_planes = resources(inventory.children)
     needed = [(noun, owned) for noun, by_id in own.items() for owned in by_id.values()]
     needed += [("project", owned) for owned in imports.projects(children)]
-    if_missing = _ELSEWHERE if _lacks_everything(needed, state) else _ORDER_AGAIN
+    caution = _ELSEWHERE if _lacks_everything(needed, state) else ""
+    gone = [(noun, owned) for noun, owned in needed if owned.child.status.id not in state.rows[noun]]
+    without_project = {owned.ref for noun, owned in gone if noun == "project"}
     for noun, owned in needed:
         row = state.rows[noun].get(owned.child.status.id)
         if row is None:
-            yield from _missing(noun, owned, state, if_missing)
+            remedy = _recreating(owned, project_is_gone=owned.ref in without_project)
+            yield from _missing(noun, owned, state, caution + remedy)
             continue
         yield from _enabled_or_not(noun, owned, row, plane, inventory)
         if imports.is_existing_project(owned):
@@ -130,6 +133,25 @@ def _on_child(verb: str, owned: Owned) -> str:
     kind = owned.child.kind
     meta = owned.child.metadata
     return f"kubectl -n {meta.namespace} {verb} {kind.plural}.{kind.group} {meta.name}"
+
+
+def _service_spec(owned: Owned) -> KeystoneServiceSpec | None:
+    """Returns the spec of the child's order if that is a KeystoneService, and otherwise None."""
+    if owned.order is None or owned.ref.kind != kinds.KEYSTONE_SERVICE.kind:
+        return None
+    return KeystoneServiceSpec.model_validate(owned.order.spec)
+
+
+def _recreating(owned: Owned, *, project_is_gone: bool) -> str:
+    if spec := _service_spec(owned):
+        return recreate.resource(spec, owned.child, project_is_gone=project_is_gone)
+    return _ORDER_AGAIN
+
+
+def _unregistering(service: Owned) -> str:
+    if spec := _service_spec(service):
+        return recreate.without_catalog(spec, service.ref.workflow_id)
+    return f"delete {service.ref.workflow_id}"
 
 
 def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
@@ -181,7 +203,7 @@ def _changed(noun: str, owned: Owned, row: Row) -> Iterator[AuditFinding]:
         if str(actual or "").strip() != value.strip():
             option = messages.OPTIONS.get(field, field)
             text = f"{_named(noun, owned)} has the {option} {actual!r}"
-            remedy = f"openstack {noun} set --{option} {quote(value)} {owned.child.status.id}"
+            remedy = f"openstack {noun} set --{option}={quote(value)} {owned.child.status.id}"
             problem = Problem.RENAMED if field == "name" else Problem.CHANGED
             yield owned.finding(problem, text, remedy, confirmable=True)
 
@@ -210,7 +232,8 @@ def _endpoints(
         # An administrator's endpoints for other regions are a usual layout.
         if service and id_ not in of_all_planes["endpoint"] and region in (None, plane.region):
             text = f"service {adoption.name_of(service.child)!r} has the {row['interface']} endpoint {row['url']!r}"
-            yield service.finding(Problem.UNORDERED, text, f"openstack endpoint delete {id_}")
+            remedy = f"If that is not intended: openstack endpoint delete {id_}"
+            yield service.finding(Problem.UNORDERED, text, remedy)
 
 
 def _services_of_the_same_type(
@@ -235,7 +258,7 @@ def _services_of_the_same_type(
                 continue
             text = f"clients that look up {type_!r} may get service {name!r} ({other_id}) of type {row['type']!r}"
             if other := of_all_planes["service"].get(other_id):
-                remedy = f"If that is not intended: delete this order or {other.ref.workflow_id}"
+                remedy = f"If that is not intended: {_unregistering(owned)}, or {_unregistering(other)}"
             else:
                 remedy = f"If that is not intended: openstack service set --disable {other_id}"
             yield owned.finding(Problem.SAME_TYPE, text, remedy)

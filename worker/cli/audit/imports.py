@@ -66,11 +66,18 @@ def renamed(children: Sequence[Owned], state: KeystoneState) -> Iterator[AuditFi
         if actual is None or _is_same(actual, ordered):
             continue
         text = f"{noun} {ordered!r} ({id_}) has the name {actual!r}"
-        remedy = (
-            "If that is intended, delete the order, and create it again with the name that you mean. Otherwise:"
-            f" openstack {noun} set --name {quote(ordered)} {id_}"
-        )
+        undo = f"openstack {noun} set --name={quote(ordered)} {id_}"
+        remedy = f"If that is intended, {_accepting_rename(noun, owned)}. Otherwise: {undo}"
         yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
+
+
+def _accepting_rename(noun: str, owned: Owned) -> str:
+    order_again = "delete the order, and create it again with the new name"
+    if owned.ref.kind != kinds.KEYSTONE_SERVICE.kind:
+        return order_again
+    if noun == "role":
+        return "change the role's name in spec.account.roles"
+    return f"{order_again}. This deletes its user, its catalog entry, and its project if the order created it"
 
 
 def moved_project(plane: ControlPlane, owned: Owned, row: Row, state: KeystoneState) -> Iterator[AuditFinding]:
@@ -86,9 +93,9 @@ def moved_project(plane: ControlPlane, owned: Owned, row: Row, state: KeystoneSt
     text = f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain {actual_domain!r}"
     remedy = "To accept that, see docs/how-to/existing-projects.md#accept-a-rename. Otherwise: "
     if not _is_same(row["name"], name):
-        remedy += f"openstack project set --name {quote(name)} {row['id']}"
+        remedy += f"openstack project set --name={quote(name)} {row['id']}"
     else:
-        remedy += f"openstack domain set --name {quote(domain)} {row['domain_id']}"
+        remedy += f"openstack domain set --name={quote(domain)} {row['domain_id']}"
     yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)
 
 

@@ -27,7 +27,8 @@ RESTRICTED = (
     "the admin's application credential is restricted, so it cannot revoke the application credentials of a user who"
     " is disabled or has another password"
 )
-UNRESTRICT = "create one with `openstack application credential create --unrestricted`, and run `plane init` for it"
+UNRESTRICT = "run `openstack application credential create --unrestricted NAME`, and put the result in your clouds.yaml"
+PRIVATE_CA = "for a private CA, set CURL_CA_BUNDLE"
 INACTIVITY = (
     "a Keystone with disable_user_account_days_inactive will disable the admin's user, because a login by application"
     " credential does not count as activity"
@@ -129,7 +130,7 @@ def can_become_inactive(session: Session, cloud: AdminCloud, user_id: str) -> bo
 def exemption(cloud: AdminCloud, user_id: str) -> str:
     """Returns the remedy for `INACTIVITY`."""
     body = '{"user":{"options":{"ignore_user_inactivity":true}}}'
-    return f"exempt the user: {curl('PATCH', f'{cloud.auth_url}/users/{user_id}', body)}"
+    return f"exempt the user ({PRIVATE_CA}): {curl('PATCH', f'{cloud.auth_url}/users/{user_id}', body)}"
 
 
 def curl(method: str, url: str, body: str = "") -> str:

@@ -124,7 +124,7 @@ class Inquiry:
         remarks = self._remarks(state, due_at)
         if recorded:
             reason = min((finding.reason for _, finding in recorded), key=findings.REASONS.index)  # the worst
-            description = messages.describe(self.request.inputs.ref, recorded, own, self.children.plane.region)
+            description = messages.describe(self.request.inputs, recorded, own, self.children.plane.region)
             sentences = [description, *remarks]
         else:
             reason = findings.UNCHECKED if state.failure else verdict.reason

@@ -7,12 +7,13 @@ from shlex import quote
 
 from workflows.api import kinds
 from workflows.api.child import Child
+from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.children.state import command_to_recreate
-from workflows.keystone import korc, projects
+from workflows.keystone import korc, projects, recreate
 from workflows.keystone.provision import adoption
 from workflows.keystone.resync import record
 from workflows.keystone.resync.record import RecordedFinding
-from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import StepInput
 
 _NOUNS = {kinds.KORC_APPLICATION_CREDENTIAL: "application credential"}
 OPTIONS = {"serviceID": "service"}
@@ -27,18 +28,21 @@ _LOST_WITH = "Keystone also removes it with its user or project, which a resync 
 
 
 def describe(
-    order: OrderRef, findings: Sequence[tuple[Child, RecordedFinding]], subjects: Sequence[Child], region: str
+    inputs: StepInput, findings: Sequence[tuple[Child, RecordedFinding]], subjects: Sequence[Child], region: str
 ) -> str:
     """Returns the message for the findings of one condition. `subjects` are all children that were asked for."""
+    order = inputs.ref
     by_name = {child.metadata.name: child for child in subjects}
     gone = {child.metadata.name for child, finding in findings if finding.missing}
-    account_is_gone = any(by_name[name].kind in (kinds.KORC_USER, kinds.KORC_PROJECT) for name in gone)
+    gone_kinds = {by_name[name].kind for name in gone}
+    project_is_gone = kinds.KORC_PROJECT in gone_kinds
+    account_is_gone = project_is_gone or kinds.KORC_USER in gone_kinds
     sentences = []
     for child, finding in findings:
         if not finding.missing:
             sentences.append(_changed(child, finding, region))
         elif not _went_with_another(child, gone, account_is_gone=account_is_gone):
-            sentences.append(_missing(order, child, by_name))
+            sentences.append(_missing(inputs, child, by_name, project_is_gone=project_is_gone))
     changed = {child.kind for child, finding in findings if finding.changed}
     if order.kind == kinds.KEYSTONE_PROJECT.kind and changed:
         sentences.append(projects.ACCEPT_RENAME if kinds.KORC_PROJECT in changed else projects.ACCEPT_DOMAIN_RENAME)
@@ -60,7 +64,7 @@ def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -
     return any(value in gone for field, value in declared.items() if field.endswith("Ref"))
 
 
-def _missing(order: OrderRef, child: Child, by_name: Mapping[str, Child]) -> str:
+def _missing(inputs: StepInput, child: Child, by_name: Mapping[str, Child], *, project_is_gone: bool) -> str:
     """Describes a resource that was deleted in Keystone, and how to get it back."""
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
         return _withdrawn(child, by_name)
@@ -68,7 +72,7 @@ def _missing(order: OrderRef, child: Child, by_name: Mapping[str, Child]) -> str
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return (
             f"{deleted} Keystone also does that when one of its roles is deleted. Once the user can log in,"
-            f" replace the credential: `c5c3-orders rotate --now {order.workflow_id}`."
+            f" replace the credential: `c5c3-orders rotate --now {inputs.ref.workflow_id}`."
         )
     if child.kind == kinds.KORC_ENDPOINT:
         return f"{deleted} The order makes it again after the platform team has run `{command_to_recreate(child)}`."
@@ -76,6 +80,9 @@ def _missing(order: OrderRef, child: Child, by_name: Mapping[str, Child]) -> str
         return f"{deleted} Once one of that name exists again, the platform team runs `{command_to_recreate(child)}`."
     if child.kind == kinds.KORC_DOMAIN:
         return f"{_named(child)} was renamed or deleted in Keystone."
+    if inputs.ref.kind == kinds.KEYSTONE_SERVICE.kind:
+        spec = KeystoneServiceSpec.model_validate(inputs.order.spec)
+        return f"{deleted} {recreate.resource(spec, child, project_is_gone=project_is_gone)}"
     if projects.IMPORTS in child.metadata.labels:
         return f"{deleted} For another project, the platform team allows its id. {_ORDER_AGAIN}"
     if "import" in child.spec:

@@ -15,7 +15,7 @@ from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
-from workflows.keystone import korc
+from workflows.keystone import korc, recreate
 from workflows.keystone.child import blocked, decide_import, reasons_by_phase
 from workflows.keystone.provision import adoption, probing, provisioning
 from workflows.keystone.teardown.users_login import LOGIN
@@ -44,7 +44,6 @@ _REASONS = reasons_by_phase(
 _DELAYED = (
     " (A new password is due. It is made after that, because it could not be delivered now; the old one stays valid.)"
 )
-_RECREATE = "Take spec.account out of the order, wait until it reads AccountNotDeclared, and put it back."
 _MAYBE_FOREIGN = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
 """In these phases, a child or its resource in Keystone is not known to be the order's."""
 _READY = ChildState(phase=Phase.READY)
@@ -209,7 +208,7 @@ def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen:
             named=f"project {account.project.name!r}",
             where=f"domain {account.effective_domain(order.plane)!r}",
             remedy="It is never taken over: set project.create to false to work in it, in a new order.",
-            recreate=_RECREATE,
+            recreate=recreate.account(order.spec, project_is_gone=True) if order.spec else "",
         ),
     )
     return provisioning.decide_probed(order.ref, probed, seen)
@@ -244,7 +243,7 @@ def _decide_user(order: ServiceOrder, account: Account, password: WantedPassword
             named=f"user {name!r}",
             where=f"domain {domain!r}",
             remedy=_collision_remedy(name),
-            recreate=_RECREATE,
+            recreate=recreate.account(order.spec, project_is_gone=False) if order.spec else "",
         ),
         adopt=account.adopt,
         same=is_same_user,

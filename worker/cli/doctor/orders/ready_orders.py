@@ -12,7 +12,9 @@ from worker.cli.orders import Order
 from workflows.api.child import Child
 from workflows.api.controlplane import PLANE_TYPES
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY, KEYSTONE_SERVICE, KORC_SERVICE
+from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS
+from workflows.keystone import recreate
 from workflows.keystone.services import same_type
 from workflows.reconcile.observed import child_of
 
@@ -56,7 +58,9 @@ async def shared_types(management: Cluster, orders: Sequence[Order]) -> list[Che
         type_ = order.spec["catalog"]["serviceType"]
         if others := same_type.other_services(services[namespace], types.get_all_types(type_), own_id):
             text = f"{order.ref.workflow_id} shares the type {type_!r} with {same_type.describe(others)}"
-            checks.append(warn(AREA, text, "clients may get either: delete one of them, unless that is intended"))
+            step = recreate.without_catalog(KeystoneServiceSpec.model_validate(order.spec), order.ref.workflow_id)
+            remedy = f"clients may get either. Unless that is intended, {step}, or remove the other service"
+            checks.append(warn(AREA, text, remedy))
     return checks
 
 
