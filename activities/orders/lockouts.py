@@ -27,11 +27,11 @@ class LockoutReader:
         if plane is None or ref.kind == CONTROL_PLANE.kind:
             return []
         if ref.cluster:
-            return await self._on_target(ref, order, plane)
+            return [lockout.of_plane(plane.metadata.name) for lockout in await self._on_target(ref, order, plane)]
         name = lease_name(plane.namespace, ref.namespace, "")
         lease = await self._clusters.management.reads.since_scheduled(LEASE, plane.namespace, name)
         lockout = Lockout.of(lease) if lease else None
-        return [lockout] if lockout else []
+        return [lockout.of_plane(plane.metadata.name)] if lockout else []
 
     async def _on_target(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane) -> list[Lockout]:
         listed = await self._clusters.management.list(LEASE, plane.namespace, labels={NAMESPACE_LABEL: ref.namespace})

@@ -18,7 +18,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any, Self
 
-from pydantic import AwareDatetime, ValidationError
+from pydantic import AwareDatetime, Field, ValidationError
 
 from workflows.api.meta import Model
 
@@ -109,6 +109,7 @@ class Lockout(Model):
     """The revoked access of one namespace on one cluster, as read from its Lease.
 
     plane_namespace   the namespace of the Lease and the planes
+    plane_name        one of those planes, if the reader has set it; the Lease does not store it
     cluster           the target cluster's name, empty for the management cluster
     other_names       earlier and later names of that cluster; the worker looks them up for each pass
     undo              the access is to be given back
@@ -122,6 +123,7 @@ class Lockout(Model):
     """
 
     plane_namespace: str
+    plane_name: str = Field("", exclude=True)
     namespace: str
     cluster: str = ""
     other_names: frozenset[str] = frozenset()
@@ -196,10 +198,19 @@ class Lockout(Model):
         parts = (entry.rpartition("/") for entry in sorted(self.projects))
         return {project_id: order.replace("/", " ") for order, _, project_id in parts}
 
+    def of_plane(self, name: str) -> Self:
+        """Returns the lockout with `plane_name` set, so that its commands leave other planes' namespaces alone."""
+        return self.model_copy(update={"plane_name": name})
+
+    @property
+    def plane_option(self) -> str:
+        """The option, after a space, that limits `revoke` to this lockout. Empty without `plane_name`."""
+        return f" --plane {self.plane_namespace}/{self.plane_name}" if self.plane_name else ""
+
     @property
     def undo_command(self) -> str:
         cluster = f" --cluster {self.cluster}" if self.cluster else ""
-        return f"c5c3-orders revoke {self.namespace}{cluster} --undo"
+        return f"c5c3-orders revoke {self.namespace}{cluster} --undo{self.plane_option}"
 
     def revokes(self, plane_namespace: str, namespace: str, cluster: str) -> bool:
         """True if the access of an order in this place is revoked. A frozen order's status does not report that."""

@@ -21,8 +21,9 @@ async def checks(management: Cluster) -> list[Check]:
         return []
     # A Lease in any other namespace may be a tenant's invention.
     planes = (await management.list(CONTROL_PLANE, metadata_only=True))["items"]
-    plane_namespaces = {plane["metadata"]["namespace"] for plane in planes}
-    return [_check(lockout) for lockout in lockouts if lockout.plane_namespace in plane_namespaces]
+    # A lockout covers all planes of its namespace, so any of their names selects it.
+    names = {plane["metadata"]["namespace"]: plane["metadata"]["name"] for plane in planes}
+    return [_check(each.of_plane(names[each.plane_namespace])) for each in lockouts if each.plane_namespace in names]
 
 
 def _check(lockout: Lockout) -> Check:
@@ -35,7 +36,8 @@ def _check(lockout: Lockout) -> Check:
         return warn(AREA, f"{subject}, and no worker has answered", "check the watcher's and the worker's log")
     left = [f"{access.order} ({access.what})" for access in lockout.report.accesses if not access.done]
     if problem := lockout.report.trouble or some(left):
-        return warn(AREA, f"{subject}, and is not complete: {problem}", f"run it again for the details: {command}")
+        remedy = f"run it again for the details: {command}{lockout.plane_option}"
+        return warn(AREA, f"{subject}, and is not complete: {problem}", remedy)
     if lockout.undo:
         return ok(AREA, f"{subject}, and the access is being given back")
     return warn(AREA, f"{subject}, and the ordered access has ended", f"to give it back: {lockout.undo_command}")
