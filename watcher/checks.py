@@ -17,7 +17,7 @@ from watcher.settings import WatcherSettings
 from worker.runtime.startup import CannotStart, is_served, until_answered
 from workflows.api.kinds import LEASE, SECRET, Kind
 from workflows.declaration.kind import Registry
-from workflows.reconcile.settings import INSTALL
+from workflows.reconcile.settings import install_command
 
 _log = logging.getLogger(__name__)
 
@@ -28,8 +28,9 @@ _NOTHING = {"c5c3.io/start-check": "none"}
 async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
     """Waits for the management cluster. Raises `CannotStart` if a right or an order's CRD is missing there."""
     missing: list[str] = []
+    install = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
     for source in sources_of(registry):
-        if not await _may_list(cluster, source.kind, None, _NOTHING, required=source.is_order):
+        if not await _may_list(cluster, source.kind, None, _NOTHING, install=install if source.is_order else ""):
             missing.append(_name(source.kind))
     if not await _may_list(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NOTHING):
         missing.append(f"secrets in namespace {settings.clusters_namespace}")
@@ -43,11 +44,12 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
 
 
 async def _may_list(
-    cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str], *, required: bool = False
+    cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str], *, install: str = ""
 ) -> bool:
     """Returns whether the watcher has the right to list the kind.
 
-    A missing CRD raises `CannotStart` if the kind is `required`. Otherwise it is logged, and the result is True.
+    install  for a required kind, the command that creates its CRD. A missing CRD then raises `CannotStart`.
+             Otherwise it is logged, and the result is True
     """
     try:
         served = await until_answered(partial(is_served, cluster, kind, namespace, labels))
@@ -57,10 +59,10 @@ async def _may_list(
         raise _unusable(error) from None
     if served:
         return True
-    if required:
+    if install:
         raise CannotStart(
             f"the management cluster does not serve {kind.kind} ({kind.api_version}): install the"
-            f" CustomResourceDefinitions of deploy/crds, by the chart or by `{INSTALL}`"
+            f" CustomResourceDefinitions of deploy/crds, by the chart or by `{install}`"
         )
     _log.debug("%s is not served here; retrying every minute", _name(kind))
     return True

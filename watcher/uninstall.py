@@ -46,7 +46,8 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
                     await target.close()
             except (ClusterError, BadKubeconfig) as error:
                 obstacles.append(
-                    f"whether cluster {name} has orders is not known ({error}): mend or delete its registration"
+                    f"whether cluster {name} has orders is not known ({error}): fix its registration or the connection."
+                    ' If the cluster is permanently gone, see "Retire a cluster" in docs/how-to/target-clusters.md'
                 )
     finally:
         await home.close()

@@ -29,7 +29,7 @@ from workflows.api.kinds import (
 )
 from workflows.declaration.kind import Registry
 from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
-from workflows.reconcile.settings import INSTALL
+from workflows.reconcile.settings import install_command
 
 _log = logging.getLogger(__name__)
 
@@ -44,10 +44,11 @@ async def check_cluster(
     await _wait_for_cluster(cluster, settings, patience)
     needed = tuple(dict.fromkeys((*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)))
     if missing := await _unserved(cluster, needed, settings.operator_namespace):
+        command = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
         raise CannotStart(
             f"the management cluster does not serve {missing}: install the CustomResourceDefinitions of deploy/crds for"
             " our kinds and K-ORC's with K-ORC. ControlPlane's comes with the chart's planes.serve, or with"
-            f" `{INSTALL}`"
+            f" `{command}`"
         )
     known = (*needed, KORC_REGION)  # endpoints do without regions
     others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in known]

@@ -81,5 +81,6 @@ class Names:
             self._reported.add((cluster, served))
             _log.warning(
                 "clusters %s and %s are the same: its orders are served as those of %s, which was registered first."
-                " Delete the Secret that registers %s", served, cluster, served, cluster,
+                " Keep the name that the ControlPlanes assign, check that its registration covers all namespaces, and"
+                " delete the Secret that registers the other name", served, cluster, served,
             )  # fmt: skip

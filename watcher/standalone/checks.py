@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -18,7 +19,7 @@ from worker.runtime.startup import CannotStart, is_served, until_answered
 from worker.settings import WorkerSettings
 from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE, Kind
 from workflows.declaration.kind import Registry
-from workflows.reconcile.settings import INSTALL
+from workflows.reconcile.settings import install_command
 
 _PATIENCE_SECONDS = 30.0
 _OTHERS_SECONDS = 10.0
@@ -26,7 +27,9 @@ _OTHERS_SECONDS = 10.0
 _log = logging.getLogger("run")
 
 
-async def check_prepared(cluster: Cluster, settings: WorkerSettings, registry: Registry) -> None:
+async def check_prepared(
+    cluster: Cluster, settings: WorkerSettings, registry: Registry, cluster_options: Sequence[str]
+) -> None:
     """Raises CannotStart if our namespace or a CRD is missing. The message has the command that creates them."""
     namespace = settings.operator_namespace
     await _wait_for_cluster(cluster, namespace)
@@ -40,7 +43,7 @@ async def check_prepared(cluster: Cluster, settings: WorkerSettings, registry: R
     if await _lacks_crd(cluster, CONTROL_PLANE, namespace):
         missing.append("the definition of ControlPlane")
     if missing:
-        command = INSTALL.replace("NAMESPACE", settings.serve_planes or "NAMESPACE")
+        command = install_command(settings.serve_planes or "NAMESPACE", namespace, cluster_options)
         raise CannotStart(f"the cluster lacks {', '.join(missing)}. Run: {command}")
 
 

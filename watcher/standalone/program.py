@@ -105,7 +105,8 @@ class _Run:
         # because the kubeconfig's current context may change during the wait for the Lease.
         for_worker, for_watcher, for_lease = [await self._connect() for _ in range(3)]
         _log.info("the cluster is %s", for_worker.connection.transport.server)
-        await check_prepared(for_worker, settings, self._registry(planes=True))
+        cluster_options = kubeconfig.options(self._options.kubeconfig or settings.kubeconfig, self._options.context)
+        await check_prepared(for_worker, settings, self._registry(planes=True), cluster_options)
         for warning in await outlook.warnings(for_worker, settings):
             _log.warning("%s", warning)
         await watcher_checks.check_cluster(for_watcher, settings, self._registry(planes=bool(settings.serve_planes)))

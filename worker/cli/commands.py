@@ -56,7 +56,8 @@ def run(name: str, registry: Registry | None, params: dict[str, Any]) -> Any:
         function = pkgutil.resolve_name(f"worker.cli.{_FUNCTIONS[name]}")
 
     ui = params.pop("temporal_ui", None) or ""
-    reach = Reach(registry, loaded, params.pop("kubeconfig"), params.pop("context"), ui)
+    kubeconfig, context = params.pop("kubeconfig"), params.pop("context")
+    reach = Reach(registry, loaded.for_cluster(kubeconfig, context), kubeconfig, context, ui)
     if order := params.pop("order", None):
         params["ref"] = OrderRef(**order._asdict())
 

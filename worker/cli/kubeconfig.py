@@ -45,6 +45,12 @@ def namespace(kubeconfig: Path | None, context: str | None) -> str:
     return ""
 
 
+def options(kubeconfig: Path | None, context: str | None) -> tuple[str, ...]:
+    """Returns the options with which kubectl or another command of ours reaches the same cluster."""
+    given = {"--kubeconfig": kubeconfig, "--context": context}
+    return tuple(f"{option}={value}" for option, value in given.items() if value)
+
+
 def _paths(kubeconfig: Path | None) -> str:
     return str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
 

@@ -65,6 +65,19 @@ def forbidden(error: Exception) -> bool:
 class CommandLineSettings(WorkerSettings):
     """Accepts all worker settings, so that the command line runs in the worker's pod."""
 
+    _cluster_options: tuple[str, ...] = ()
+
+    @property
+    def cluster_options(self) -> tuple[str, ...]:
+        """The command's --kubeconfig and --context, which a suggested command has to repeat."""
+        return self._cluster_options
+
+    def for_cluster(self, kubeconfig: Path | None, context: str | None) -> Self:
+        """Returns a copy that has these `cluster_options`."""
+        copy = self.model_copy()
+        copy._cluster_options = kubeconfigs.options(kubeconfig, context)
+        return copy
+
 
 def settings(**flags: str | None) -> CommandLineSettings:
     """Loads the settings from the environment. A flag that is not None overrides its setting. Raises BadSettings."""

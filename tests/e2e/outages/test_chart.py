@@ -161,7 +161,8 @@ async def test_uninstall_guard_assumes_that_an_unreachable_cluster_has_orders(pr
         await product.stage.delete("management", "secrets", "c5c3-clusters", "lost")
     (about,) = [one for one in said if "lost" in one]
     assert about.startswith("whether cluster lost has orders is not known (")
-    assert about.endswith("): mend or delete its registration")
+    assert "): fix its registration or the connection. If the cluster is permanently gone, see" in about
+    assert about.endswith('"Retire a cluster" in docs/how-to/target-clusters.md')
 
 
 async def test_an_uninstall_is_refused_while_there_are_orders(product: Installed, place: Place) -> None:

@@ -238,7 +238,7 @@ async def test_doctor_finds_each_of_many_simultaneous_faults_with_a_remedy(
         ("management", ("somebody-else holds the Lease", "did not renew it"), "watcher"),
         ("temporal", ("poll", "c5c3-orders"), "c5c3-orders worker"),  # it may have left the list of pollers
         ("temporal", (f"KeystoneProject {served.namespace}/{served.name}", "has no run"), "watcher"),
-        ("targets", ("edge-dead does not answer",), "deregister"),
+        ("targets", ("edge-dead does not answer",), "Retire a cluster"),
         ("targets", ("edge-exec cannot be used", "exec"), "Secret"),
         ("orders", ("is gone", f"Project openstack/{orphan}", f"Lease openstack/{orphan}"), "deletes the project"),
         ("orders", ("is gone", f"Database team-b/{orphan} on cluster edge-1"), "c5c3-orders revoke team-a"),

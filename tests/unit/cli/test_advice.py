@@ -15,6 +15,7 @@ from worker.cli.listing import selecting
 from worker.cli.orders import Listed, Unread
 from worker.cli.plane import assign
 from worker.cli.plane.consents import Change, Effect
+from worker.cli.reach import settings
 from worker.cli.waiting import wait
 from workflows.api.controlplane import ControlPlane
 from workflows.api.requests import ROTATE
@@ -59,7 +60,7 @@ async def test_wait_does_not_repeat_a_common_obstacle_for_each_order(monkeypatch
 @pytest.mark.parametrize(("namespace", "advice"), [("", "Use -n"), ("shpo", "in namespace shpo. Check its name")])
 def test_forbidden_list_asks_for_a_namespace_only_if_none_was_given(capsys, namespace, advice):
     forbidden = Unread(cluster="management", what="keystoneusers", error="403", forbidden=True)
-    selecting.report_unread(Listed(unread=(forbidden,), answered=False), Selection(namespace=namespace))
+    selecting.report_unread(Listed(unread=(forbidden,), answered=False), Selection(namespace=namespace), settings())
     assert advice in capsys.readouterr().err
 
 

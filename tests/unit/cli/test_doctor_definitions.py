@@ -17,6 +17,6 @@ async def test_doctor_names_the_fields_that_the_crd_lacks(dropped):
     async def schemas(_kind):
         return {"io.c5c3.v1alpha1.KeystoneProject": schema}
 
-    checks = await definitions.checks("targets", SimpleNamespace(name="edge-1", schemas=schemas), "upgrade it")
-    assert len(checks) == bool(dropped)
-    assert all(f"spec.{field}" in checks[0].text for field in dropped)
+    warnings = await definitions.outdated(SimpleNamespace(name="edge-1", schemas=schemas))
+    assert len(warnings) == bool(dropped)
+    assert all(f"spec.{field}" in warnings[0] for field in dropped)

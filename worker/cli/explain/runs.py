@@ -35,8 +35,8 @@ RESTART = (
 )
 """The remedy for an order without an open run."""
 UNSTICK = (
-    "The watcher restarts a stuck run within five minutes. If it does not, use `temporal workflow terminate"
-    " --workflow-id ID`, which loses nothing."
+    "The watcher restarts a stuck run within five minutes. If it does not, `c5c3-orders doctor` prints the command that"
+    " terminates the run."
 )
 """The remedy for a run whose workflow task fails."""
 

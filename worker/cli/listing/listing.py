@@ -25,7 +25,7 @@ async def run(
     unfiltered = await selecting.selected(reach, selection)
     listed = unfiltered.model_copy(update={"orders": tuple(filter(wanted.matches, unfiltered.orders))})
     if follow and listed.answered:
-        selecting.report_unread(listed, selection)
+        selecting.report_unread(listed, selection, reach.settings)
         printer = watch.EventPrinter(listed.orders, output, selection.namespace)
         changes = watch.OrderWatch(await reach.clusters(), listed, wanted.matches, printer.show)
         await changes.run(partial(selecting.sources, reach, selection))
@@ -41,7 +41,7 @@ async def run(
             print_table(show.console(uncut=output == "wide"), listed.orders)
         elif listed.answered and not absent:
             print(_no_orders(selection, unfiltered))
-        selecting.report_unread(listed, selection)
+        selecting.report_unread(listed, selection, reach.settings)
     for kind, name in absent:
         complain(f"error: {await _not_found(reach, selection, kind, name)}")
     return 1 if listed.failed or absent else 0

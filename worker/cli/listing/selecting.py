@@ -8,7 +8,7 @@ from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT, Selection
 from worker.cli.errors import complain
 from worker.cli.orders import TARGETS, Listed, Order, OrderSource, Unread
-from worker.cli.reach import Reach
+from worker.cli.reach import CommandLineSettings, Reach
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile import settings
 
@@ -52,7 +52,7 @@ async def sources(reach: Reach, selection: Selection) -> tuple[list[OrderSource]
     return await orders.sources(await reach.clusters(), *_scope(reach, selection))
 
 
-def report_unread(listed: Listed, selection: Selection) -> None:
+def report_unread(listed: Listed, selection: Selection, given: CommandLineSettings) -> None:
     """Prints a line for each failure, and one line each for the missing CRDs and for what the user may not list."""
     hidden = []
     undefined = []
@@ -63,9 +63,13 @@ def report_unread(listed: Listed, selection: Selection) -> None:
             undefined.append(failure.what)
         else:
             complain(failure.sentence)
-    if undefined:
-        lacking = ", ".join(undefined) if listed.answered else "the orders"
-        complain(f"error: the cluster lacks the CRDs of {lacking}. The chart installs them, or: {settings.INSTALL}")
+    if undefined and listed.answered:
+        # An operator is installed, and `install` would unbind it if it runs in another namespace.
+        complain(f"error: the cluster lacks the CRDs of {', '.join(undefined)}. `c5c3-orders doctor` shows the fix")
+    elif undefined:
+        serve = given.serve_planes or "NAMESPACE"
+        command = settings.install_command(serve, given.operator_namespace, given.cluster_options)
+        complain(f"error: the cluster lacks the CRDs of the orders. The chart installs them, or: {command}")
     if not hidden:
         return
     if not listed.answered and selection.namespace:

@@ -6,6 +6,7 @@ A failure or a signal ends the test early, but the team is deleted in any case. 
 from __future__ import annotations
 
 import asyncio
+import shlex
 import signal
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -171,7 +172,8 @@ async def run(
     if left:
         kinds = ",".join(dict.fromkeys(reach.kinds[ref.kind].plural for ref in team.uids))
         complain(f"these orders may be left: {', '.join(left)}")
-        complain(f"to finish their deletion: kubectl -n {namespace} delete {kinds} -l {LABEL}={team.name}")
+        kubectl = shlex.join(["kubectl", *reach.settings.cluster_options])
+        complain(f"to finish their deletion: {kubectl} -n {namespace} delete {kinds} -l {LABEL}={team.name}")
     if report.is_interrupted:
         return _INTERRUPTED
     return 0 if passed else 1

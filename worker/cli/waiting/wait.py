@@ -93,7 +93,7 @@ async def _refs(reach: Reach, named: OrderName | Sequence[OrderName] | Selection
         names = [named] if isinstance(named, OrderName) else named
         return [OrderRef(**name._asdict()) for name in dict.fromkeys(names)]
     listed = await selecting.selected(reach, named)
-    selecting.report_unread(listed, named)
+    selecting.report_unread(listed, named, reach.settings)
     if listed.failed:
         raise NotDone("the orders could not be listed")
     refs = [order.ref for order in listed.orders if selecting.Filter(named).matches(order)]

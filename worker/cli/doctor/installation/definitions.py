@@ -10,7 +10,6 @@ from contextlib import suppress
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from worker.cli.doctor.check import Check, warn
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_PROJECT
 
 _PROTECTING = (
@@ -28,8 +27,8 @@ _PROTECTING = (
 """Each kind with the fields that protect something, and the consequence of their loss."""
 
 
-async def checks(area: str, cluster: Cluster, remedy: str) -> list[Check]:
-    """Warns of each CRD of the cluster that lacks such a field. Another check reports a CRD that is missing."""
+async def outdated(cluster: Cluster) -> list[str]:
+    """Returns a warning for each CRD that lacks such a field. Another check reports a CRD that is missing."""
     warnings = []
     with suppress(ClusterError):
         schemas = await cluster.schemas(KEYSTONE_PROJECT)  # those of the whole API group
@@ -41,5 +40,5 @@ async def checks(area: str, cluster: Cluster, remedy: str) -> list[Check]:
                         f"the CRD of {kind.kind} on cluster {cluster.name or 'management'} lacks"
                         f" {' and '.join(missing)}, so {consequence}"
                     )
-                    warnings.append(warn(area, text, f"{remedy}; then apply the orders again"))
+                    warnings.append(text)
     return warnings

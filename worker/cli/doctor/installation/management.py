@@ -12,7 +12,7 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, warn
-from worker.cli.doctor.installation import definitions
+from worker.cli.doctor.installation import definitions, reinstall
 from worker.cli.doctor.orders import ready_orders, systems
 from worker.cli.orders import Order
 from worker.cli.reach import CommandLineSettings
@@ -30,14 +30,9 @@ from workflows.api.kinds import (
 )
 from workflows.declaration.kind import Registry
 from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
-from workflows.reconcile.settings import INSTALL
 
 AREA = "management"
-_INSTALL = {
-    "c5c3.io": f"helm upgrade the chart (crds.install=true; ControlPlane comes with planes.serve), or: {INSTALL}",
-    KORC_GROUP: "install K-ORC with its CustomResourceDefinitions",
-}
-_UPGRADE_TARGET = "helm upgrade the chart target-cluster-access on that cluster"
+_INSTALL_KORC = "install K-ORC with its CustomResourceDefinitions"
 _UNUSED_NAME = "c5c3-orders-doctor"
 """A name that no object has, used to probe whether a kind is served."""
 
@@ -51,8 +46,9 @@ async def checks(
         for kind in (*registry.child_kinds, *registry.followed_kinds, MARIADB, CERTIFICATE, SECRET_STORE)
         if kind.group
     ]
+    kinds = (*registry.definitions(), CONTROL_PLANE, *others)
     results = await asyncio.gather(
-        guarded(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *others), namespace, orders)),
+        guarded(AREA, served(AREA, cluster, kinds, namespace, orders, settings=settings)),
         guarded(AREA, _watcher(cluster, namespace)),
         guarded(AREA, _reference(cluster, settings)),
     )
@@ -60,17 +56,29 @@ async def checks(
 
 
 async def served(
-    area: str, cluster: Cluster, kinds: tuple[Kind, ...], namespace: str, orders: Sequence[Order] = ()
+    area: str,
+    cluster: Cluster,
+    kinds: tuple[Kind, ...],
+    namespace: str,
+    orders: Sequence[Order] = (),
+    *,
+    settings: CommandLineSettings | None = None,
 ) -> list[Check]:
     """Checks that the cluster has the CRDs of these kinds, at the needed versions.
 
     A missing optional CRD is a failure only if one of the `orders` needs it. The results also include the warnings of
     `ready_orders` about catalog entries and connected users.
+
+    settings  None for a target cluster
     """
     answers = await in_batches(_is_served(cluster, kind, namespace) for kind in kinds)
     unserved = [kind for kind, answer in zip(kinds, answers, strict=True) if answer is False]
+    outdated = await definitions.outdated(cluster)
+    remedies = {KORC_GROUP: _INSTALL_KORC}
+    if outdated or any(kind.group == CONTROL_PLANE.group for kind in unserved):
+        remedies[CONTROL_PLANE.group] = await _install_crds(cluster, settings, needs_planes=CONTROL_PLANE in unserved)
     checks = [
-        fail(area, f"{kind.kind} ({kind.api_version}) is not served", _INSTALL.get(kind.group, ""))
+        fail(area, f"{kind.kind} ({kind.api_version}) is not served", remedies.get(kind.group, ""))
         for kind in unserved
         if kind not in systems.OPTIONAL
     ]
@@ -78,10 +86,20 @@ async def served(
         checks.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", AS_ADMINISTRATOR))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
     checks = checks or [ok(area, f"all {count} kinds are served at the versions that are needed")]
-    checks += await definitions.checks(area, cluster, _UPGRADE_TARGET if cluster.name else _INSTALL["c5c3.io"])
+    checks += [warn(area, text, f"{remedies[CONTROL_PLANE.group]}; then apply the orders again") for text in outdated]
     checks += systems.checks(unserved, await _admitted(cluster, orders))
     checks += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
     return checks + ready_orders.connected_users(orders)
+
+
+async def _install_crds(cluster: Cluster, settings: CommandLineSettings | None, *, needs_planes: bool) -> str:
+    """Returns the remedy for a CRD of ours that is missing or outdated."""
+    if settings is None:
+        return f"set crds.install=true in your values, and upgrade the chart target-cluster-access on {cluster.name}"
+    values = "crds.install=true and planes.serve" if needs_planes else "crds.install=true"
+    remedy = f"set {values} in your values, and upgrade the chart"
+    without_helm = reinstall.advice(settings, await reinstall.bound_accounts(cluster), needs_planes=needs_planes)
+    return f"{remedy}. {without_helm}" if without_helm else remedy
 
 
 async def _admitted(cluster: Cluster, orders: Sequence[Order]) -> list[Order]:

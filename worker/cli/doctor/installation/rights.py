@@ -16,14 +16,14 @@ import yaml
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import FILES
-from worker.cli.doctor.check import Check, fail, ok, warn
+from worker.cli.doctor.check import Check, CheckState, fail, ok, warn
+from worker.cli.doctor.installation import reinstall
+from worker.cli.doctor.installation.reinstall import ACCOUNT
 from worker.cli.reach import CommandLineSettings
 from worker.cli.reads import in_batches
 from workflows.api.kinds import Kind
 
 AREA = "rights"
-ACCOUNT = "c5c3-operator"
-"""The default ServiceAccount of worker and watcher. OpenBao binds its role to this name."""
 _SYSTEM = "c5c3-system"
 """Our own namespace, as the manifests have it."""
 _OURS = "c5c3.io"
@@ -111,19 +111,47 @@ async def checks(cluster: Cluster, settings: CommandLineSettings, account: str, 
     groups = ["system:serviceaccounts", f"system:serviceaccounts:{namespace}", "system:authenticated"]
     subject = None if caller_name == user else {"user": user, "groups": groups}
     whose = f"ServiceAccount {namespace}/{account}"
-    manifest = "deploy/rbac/management.yaml"
-    apply = f"kubectl apply --server-side -f {FILES / manifest}"
-    remedy = f"helm upgrade the chart (rbac.create=true), or without Helm: {apply}"
-    results = await granted(AREA, cluster, needed_at_home(namespace), subject, whose, manifest, remedy)
+
+    async def check(rights: list[Right], manifest: str, values: str, *, is_printed: bool = True) -> list[Check]:
+        found = await granted(AREA, cluster, rights, subject, whose, manifest, "")
+        if all(each.state is not CheckState.FAIL for each in found):
+            return found
+        remedy = await _restoring(cluster, settings, account, manifest, values, is_printed=is_printed)
+        return [fail(AREA, each.text, remedy) for each in found]
+
+    results = await check(needed_at_home(namespace), "deploy/rbac/management.yaml", "rbac.create=true")
     if settings.serve_planes:
         # The other rules of that file are for the secret store, which a plane gets only with OpenBao's address.
         rights = [
             right for right in _granted(_objects("planes")) if settings.planes_openbao_url or right.group == _OURS
         ]
-        manifest = "deploy/rbac/planes.yaml"
-        remedy = f"helm upgrade the chart with planes.serve, or without Helm: kubectl apply -f {FILES / manifest}"
-        results += await granted(AREA, cluster, rights, subject, whose, manifest, remedy)
+        is_printed = not settings.planes_openbao_url
+        results += await check(rights, "deploy/rbac/planes.yaml", "planes.serve", is_printed=is_printed)
     return list(dict.fromkeys(results))
+
+
+async def _restoring(
+    cluster: Cluster, settings: CommandLineSettings, account: str, manifest: str, values: str, *, is_printed: bool
+) -> str:
+    """Returns the remedy for a missing permission of `manifest`.
+
+    values      the chart's values that create its roles
+    is_printed  `c5c3-orders install` prints all the roles that were checked
+    """
+    checked = (settings.operator_namespace, account)
+    bound = await reinstall.bound_accounts(cluster)
+    if bound and checked not in bound:
+        namespace, name = bound[0]
+        return (
+            f"ClusterRoleBinding {reinstall.BINDING} names the ServiceAccount {namespace}/{name}. If the operator uses"
+            f" that one, run the doctor with `--operator-namespace {namespace} --service-account {name}`. Otherwise"
+            f" bind the roles of {manifest} to {'/'.join(checked)}"
+        )
+    remedy = f"set {values} in your values, and upgrade the chart to restore the roles of {manifest}."
+    without_helm = reinstall.advice(settings, bound or [checked], needs_planes=False)
+    if not (without_helm and is_printed):
+        without_helm = f"Without Helm, apply a copy of {FILES / manifest} whose bindings name {'/'.join(checked)}"
+    return f"{remedy} {without_helm}"
 
 
 async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], keystones: Sequence[str]) -> list[Check]:
@@ -131,14 +159,15 @@ async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], k
     manifest = "deploy/rbac/target.yaml"
     if None in served:
         remedy = (
-            f"on cluster {cluster.name}: helm upgrade target-cluster-access with everyNamespace=true, or without Helm:"
-            f" kubectl apply --server-side -f {FILES / manifest}; or list the served namespaces under the key"
-            f" namespaces of the Secret {cluster.name}"
+            f"list the served namespaces under the key namespaces of the Secret {cluster.name}. To grant access to all"
+            " namespaces instead, set everyNamespace=true in your values, and upgrade the chart target-cluster-access"
+            f" on {cluster.name}. Without Helm, bind the roles of {FILES / manifest} on that cluster"
         )
     else:
         remedy = (
-            f"on cluster {cluster.name}: helm upgrade target-cluster-access with the namespace in assignedNamespaces"
-            f" (a Keystone's in keystoneNamespaces), or without Helm bind the roles of {FILES / manifest} there"
+            "add the namespace to the list assignedNamespaces in your values (for a Keystone, to keystoneNamespaces),"
+            f" and upgrade the chart target-cluster-access on {cluster.name}. Without Helm, bind the roles of"
+            f" {FILES / manifest} in that namespace"
         )
     rights = needed_on_target(served, keystones)
     return await granted(area, cluster, rights, None, f"{cluster.name}'s registration", manifest, remedy)

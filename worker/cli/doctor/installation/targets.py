@@ -48,7 +48,11 @@ def served_once(listed: Listed, names: Sequence[str]) -> tuple[Listed, list[Chec
     checks = []
     for name, older in dict.fromkeys((order.cluster, served[order.uid].cluster) for order in copies):
         text = f"{name} and {older} are the same cluster; its orders are served as those of {older}"
-        checks.append(fail(AREA, text, f"delete the Secret that registers {name}"))
+        remedy = (
+            "keep the name that the ControlPlanes assign, check that its registration covers all namespaces, and delete"
+            " the Secret that registers the other name"
+        )
+        checks.append(fail(AREA, text, remedy))
     return listed.model_copy(update={"orders": originals}), checks
 
 
@@ -62,7 +66,10 @@ async def _check_cluster(clusters: Clusters, registry: Registry, name: str, plan
     except ClusterError as error:
         if error.status == 401:
             return [fail(AREA, f"{name} rejects its registration's login (401)", "put a valid token into the Secret")]
-        remedy = f"see that its API server is reachable from here; or deregister it: delete the Secret {name}"
+        remedy = (
+            "check that its API server is reachable from here. If the cluster is permanently gone, see"
+            ' "Retire a cluster" in docs/how-to/target-clusters.md'
+        )
         return [fail(AREA, f"{name} does not answer: {error}", remedy)]
     checks = [ok(AREA, f"{name} answers, to {caller}"), *await versions.of_kubernetes(cluster)]
     checks += await management.served(AREA, cluster, registry.definitions(on_target=True), served[0] or "default")

@@ -6,6 +6,7 @@ then polls again, which distinguishes it from the stopped workers on that list.
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
@@ -108,7 +109,17 @@ async def stuck(client: Client, task_queue: str) -> list[Check]:
         return []
     count = max(len(named), (await client.count_workflows(query)).count)
     text = f"stuck runs, whose workflow task keeps failing: {count}, such as {', '.join(named)}"
-    return [fail(AREA, text, runs.UNSTICK)]
+    remedy = (
+        "the watcher restarts a stuck run within five minutes. If it does not, terminate each one, which loses nothing:"
+        f" `{_workflow_command(client, 'terminate', named[0])}`"
+    )
+    return [fail(AREA, text, remedy)]
+
+
+def _workflow_command(client: Client, verb: str, workflow_id: str) -> str:
+    """Returns a `temporal workflow` command for the server and namespace that the doctor has checked."""
+    where = ("--address", client.service_client.config.target_host, "--namespace", client.namespace)
+    return shlex.join(("temporal", "workflow", verb, *where, "--workflow-id", workflow_id))
 
 
 async def _reports_problems(client: Client) -> bool:
@@ -231,10 +242,8 @@ async def _runs_without_order(client: Client, listed: Listed, running: set[str])
         if workflow_id.startswith(f"{CONTROL_PLANE.kind}:"):
             continue  # planes are not listed here, and have their own checks
         if _ours(workflow_id, unread_clusters) and await _is_open(client, workflow_id):
-            remedy = (
-                "the watcher signals it at its next start, and it ends; or: temporal workflow signal --workflow-id"
-                f" {workflow_id} --name resync"
-            )
+            command = f"{_workflow_command(client, 'signal', workflow_id)} --name resync"
+            remedy = f"the watcher signals it at its next start, and it ends; or: {command}"
             checks.append(warn(AREA, f"the run {workflow_id} is open, and its order is not there", remedy))
     return checks
 
