@@ -162,6 +162,11 @@ class ControlPlane(Model):
         return {"kind": ref.kind or "ClusterSecretStore", "name": ref.name}
 
     @property
+    def has_default_store(self) -> bool:
+        """True if `store_ref` names the store that `openbao setup-eso-tenant` creates."""
+        return self.store_ref == {"kind": "SecretStore", "name": TENANT_STORE}
+
+    @property
     def admin_user(self) -> str:
         return self.spec.korc.admin_credential.user_name or "admin"
 

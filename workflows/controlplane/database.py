@@ -63,10 +63,11 @@ def server_missing(plane: ControlPlane, name: str) -> Verdict:
 def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
     """Reports that the secret store is missing. `unwritten` has the errors from writing the plane's own stores."""
     ref = plane.store_ref
-    message = (
-        f"{ref['kind']} {ref['name']}, which has OpenBao's address, does not exist. Set {settings.OPENBAO_URL},"
-        f" or run `c5c3-orders openbao setup-eso-tenant {plane.namespace} {STORE_OPTIONS}`. {unwritten}"
-    )
+    remedy = "Create it, or correct spec.secretStoreRef."
+    if plane.has_default_store:
+        command = f"c5c3-orders openbao setup-eso-tenant {plane.namespace} {STORE_OPTIONS}"
+        remedy = f"Set {settings.OPENBAO_URL}, or run `{command}`."
+    message = f"{ref['kind']} {ref['name']}, which has OpenBao's address, does not exist. {remedy} {unwritten}"
     return not_ready(_TYPE, reasons.WAITING_FOR_STORE, message.strip())
 
 

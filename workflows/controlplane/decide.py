@@ -106,7 +106,7 @@ def _describe_another_keystone(probing: Probing, keystone_id: str, seen: Seen) -
             f"{plane.auth_url} is another Keystone than the one that was probed at {record.external.auth_url}: its role"
             f" admin has the id {keystone_id}, not {record.keystone_id}"
         )
-    annotate = f"kubectl -n {plane.namespace} annotate --overwrite controlplane {plane.metadata.name}"
+    annotate = f"kubectl -n {plane.namespace} annotate --overwrite controlplanes.c5c3.io {plane.metadata.name}"
     return (
         f"{fact}. The orders' resources are in the former one, so orders wait and keep their Secrets. Change the plane"
         f" back. If this Keystone has their data, or their access has ended: {annotate} {ACCEPT}={keystone_id}"

@@ -30,6 +30,7 @@ from workflows.reconcile.decision import Act, Write, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Body, Seen, fingerprint, mention
 from workflows.reconcile.ownership import includes
+from workflows.reconcile.settings import plane_update
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 PASSWORD_SECRET = "keystone-admin"  # noqa: S105
@@ -96,7 +97,7 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
     elif not source.text.rstrip("\r\n"):
         return _login_missing(
             f"Secret {plane.namespace}/{name} is missing or has no {key}; spec.korc.adminCredential.passwordSecretRef"
-            " names it. Create it. `c5c3-orders plane init` prints the Secret."
+            f" names it. To create it from the admin's clouds.yaml, run {plane_update(plane.key, '--credential')}."
         )
     elif has_whole_file(plane):
         fault = _disagreement(plane, source.text) or _other_interface(plane, source.text)
@@ -203,7 +204,8 @@ _QuotingDumper.add_representer(str, _quoted)
 def _describe_foreign(children: Manifests, secret: Body) -> str:
     meta = secret["metadata"]
     labels = " ".join(f"{key}={value}" for key, value in children.marks.labels.items())
-    remedy = f"To have it replaced: kubectl -n {meta['namespace']} label secret {meta['name']} --overwrite {labels}"
+    command = f"kubectl -n {meta['namespace']} label secret {meta['name']} --overwrite {labels}"
+    remedy = f"To have its content overwritten: {command}"
     if secret != manifests.writing_login(children):
         remedy = f"Name another Secret in spec.korc.adminCredential.cloudCredentialsRef. {remedy}"
     return f"{mention(secret)} has another login and lacks the plane's labels, so it is left alone. {remedy}"
@@ -237,7 +239,10 @@ def _disagreement(plane: ControlPlane, document: str) -> str:
         )
     auth = _mapping(cloud, "auth")
     if _unversioned(_text(auth.get("auth_url"))) != _unversioned(plane.auth_url):
-        return f"auth_url differs from spec.services.keystone.external.authURL, {plane.auth_url}, which tenants receive"
+        return (
+            f"auth_url differs from spec.services.keystone.external.authURL, {plane.auth_url}, which tenants receive."
+            f" To set the same URL in both, run {plane_update(plane.key, '--auth-url URL')}"
+        )
     region = _text(cloud.get("region_name"))
     if region != plane.region:
         return f"region_name is {region!r}, but tenants would receive spec.region, {plane.region!r}"

@@ -23,6 +23,7 @@ from workflows.keystone import korc
 from workflows.keystone.resync.probes import discard, discard_all
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.settings import plane_update
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict, not_ready
 
 _TYPE = reasons.ADMIN_CREDENTIAL_READY
@@ -156,7 +157,8 @@ def _cause(probing: Probing, probe: Child) -> tuple[str, str]:
         message = (
             f"Keystone refuses the application credential of {plane.admin_user!r}. Its secret may be wrong, it may have"
             " expired, or its user or project may be disabled. With disable_user_account_days_inactive, Keystone"
-            f" disables such a user unless it has the option ignore_user_inactivity. K-ORC: {report}"
+            " disables such a user unless it has the option ignore_user_inactivity. To replace the credential, run"
+            f" {plane_update(plane.key, '--credential')}. K-ORC: {report}"
         )
         return korc.AUTHENTICATION_FAILED, message
     if status == 403:
@@ -175,7 +177,7 @@ def _refused(probing: Probing) -> Verdict:
     plane = probing.plane
     message = (
         f"Keystone refuses the login of {plane.admin_user!r}. It is not tried again, because that could lock the admin"
-        f" out. Correct the Secret that it comes from, or run `c5c3-orders resync ControlPlane:{plane.key}` once"
-        " Keystone accepts it again."
+        f" out. Replace the credential with {plane_update(plane.key, '--credential')}, or run `c5c3-orders resync"
+        f" ControlPlane:{plane.key}` once Keystone accepts it again."
     )
     return not_ready(_TYPE, korc.AUTHENTICATION_FAILED, message, None)

@@ -263,8 +263,14 @@ def test_notes_give_the_rollback_and_set_current_version_commands(helm: Helm, tm
     """The rollback command names the revision, because Helm otherwise goes to the previous one."""
     said = notes(helm, EVERYTHING, tmp_path / "versioned")
     assert "helm rollback c5c3-orders 1 --namespace c5c3-system" in said
-    assert "set-current-version --namespace orders.acct --deployment-name c5c3-orders --build-id b1" in said
+    where = f"--address {EVERYTHING['temporal']['address']} --namespace orders.acct"
+    assert f"set-current-version {where} --deployment-name c5c3-orders --build-id b1" in said
     assert "set-current-version" not in notes(helm, NEEDED, tmp_path / "plain")
+
+
+def test_plane_init_in_the_notes_keeps_the_namespaces_of_a_live_control_plane(helm: Helm, tmp_path: Path) -> None:
+    said = notes(helm, {**NEEDED, "planes": {"serve": ["my-cloud"]}}, tmp_path / "served")
+    assert "plane init NAME -n my-cloud --assign team-a=member,reader --keep-assigned |" in said
 
 
 def test_encryption_keys_are_mounted_from_a_secret(helm: Helm) -> None:

@@ -137,7 +137,7 @@ async def test_another_keystone_is_accepted_only_by_annotating_its_id(story):
     await story.applies(url=SECOND)
     for accepted, reason in (("true", "KeystoneMismatch"), (id_of(story.second), WORKS)):
         await story.turns(6)
-        assert f"controlplane cp {ACCEPT}={id_of(story.second)}" in await story.message()
+        assert f"controlplanes.c5c3.io cp {ACCEPT}={id_of(story.second)}" in await story.message()
         await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"metadata": {"annotations": {ACCEPT: accepted}}})
         story.probes = True
         await story.turns(6)

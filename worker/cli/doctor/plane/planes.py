@@ -98,7 +98,9 @@ async def _bundles(clusters: Clusters, plane: ControlPlane) -> list[Check]:
                 f"{plane.key}: the CA bundle {key} of Secret {namespace}/{name} has {size / 1024:.0f} KiB. Tenants'"
                 " Secrets get all of it, and a process with more than 128 KiB in one variable does not start"
             )
-            remedy = "keep only the certificates that the server's chain needs, as `c5c3-orders plane init` does"
+            remedy = "keep only the certificates that the server's chain needs"
+            if plane.external:  # such a plane has no database, so this is Keystone's bundle
+                remedy += f", and run {settings.plane_update(plane.key, '--cacert FILE')}"
             checks.append(fail(AREA, text, remedy))
     return checks
 
@@ -183,7 +185,8 @@ async def _application_credential(clusters: Clusters, plane: ControlPlane) -> li
         return [skip(AREA, text)]
     checks = []
     if login.is_restricted(token):
-        checks.append(warn(AREA, f"{plane.key}: {login.RESTRICTED}", login.UNRESTRICT))
+        remedy = f"{login.UNRESTRICT}. Then run {settings.plane_update(plane.key, '--credential')}"
+        checks.append(warn(AREA, f"{plane.key}: {login.RESTRICTED}", remedy))
     if can_lapse:
         checks.append(warn(AREA, f"{plane.key}: {login.INACTIVITY}", login.exemption(cloud, user_id)))
     return checks or [ok(AREA, f"{plane.key}: the admin's application credential is unrestricted")]

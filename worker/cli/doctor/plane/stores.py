@@ -28,10 +28,8 @@ from workflows.reconcile import settings
 
 AREA = "planes"
 _SECONDS = 5.0
-_NO_STORE = (
-    f"without OpenBao, turn the backup off ({settings.NO_BACKUP}), which helps neither services nor databases. With"
-    f" it, set {settings.OPENBAO_URL} for a served plane, or run"
-    " `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`"
+_WITHOUT_OPENBAO = (
+    f"without OpenBao, turn the backup off ({settings.NO_BACKUP}), which helps neither services nor databases"
 )
 
 
@@ -41,9 +39,25 @@ async def checks(management: Cluster, planes: list[ControlPlane], orders: Sequen
     with_store = [plane for plane in planes if await _has_store(management, plane)]
     if not with_store:
         fact = "no plane has a secret store for OpenBao"
-        return [systems.absence(AREA, fact, systems.STORE_DISABLES, needing, _NO_STORE, "a secret store for OpenBao")]
+        remedy = _creating_stores(planes)
+        return [systems.absence(AREA, fact, systems.STORE_DISABLES, needing, remedy, "a secret store for OpenBao")]
     stores = [check for plane in planes for check in await _stores(management, plane, needing)]
     return [*stores, *await _openbao(management, with_store)]
+
+
+def _creating_stores(planes: Sequence[ControlPlane]) -> str:
+    """Returns the remedy for the missing stores of these planes. `setup-eso-tenant` creates only the default store."""
+    steps = []
+    if any(plane.has_default_store for plane in planes):
+        steps.append(
+            f"set {settings.OPENBAO_URL} for a served plane, or run"
+            " `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`"
+        )
+    if with_own_store := [plane.key for plane in planes if not plane.has_default_store]:
+        steps.append(
+            f"create the store that spec.secretStoreRef of {some(with_own_store)} names, or correct that field"
+        )
+    return f"{_WITHOUT_OPENBAO}. With it, {'; '.join(steps)}"
 
 
 async def _has_store(management: Cluster, plane: ControlPlane) -> bool:
@@ -79,7 +93,7 @@ async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Or
         hits_all = missing[0] in ("", plane.namespace)  # the cluster-wide store, or the plane's own
         affected = [order for order in own if hits_all or order.namespace in missing]
         fact = f"{subject(missing)} does not exist"
-        checks.append(systems.absence(AREA, fact, systems.STORE_DISABLES, affected, _NO_STORE))
+        checks.append(systems.absence(AREA, fact, systems.STORE_DISABLES, affected, _creating_stores([plane])))
     faults: dict[str, list[str]] = {}
     for namespace in namespaces:
         message = not_ready(stores[namespace]) if namespace in stores else ""
@@ -112,7 +126,10 @@ _CLOSES = (
     " is sealed or down behind a proxy"
 )
 _CHECK_SEAL = "run `bao status` on each OpenBao server, and unseal or start it"
-_UNHEALTHY = {501: "is not initialized", 503: "is sealed"}
+_UNHEALTHY = {
+    501: ("is not initialized", "check that OpenBao can reach its storage. Do not initialize it again if it had data"),
+    503: ("is sealed", "run `bao operator unseal` on each OpenBao server"),
+}
 
 
 async def health(server: str) -> list[Check]:
@@ -139,9 +156,8 @@ async def health(server: str) -> list[Check]:
     if status == 503 and '"sealed"' not in body:
         return [fail(AREA, f"OpenBao at {server} is sealed or down: a proxy in front of it answers 503", _CHECK_SEAL)]
     if status in _UNHEALTHY:
-        return [
-            fail(AREA, f"OpenBao at {server} {_UNHEALTHY[status]}", "bao operator unseal (docs of your installation)")
-        ]
+        fault, remedy = _UNHEALTHY[status]
+        return [fail(AREA, f"OpenBao at {server} {fault}", remedy)]
     if status >= 400:
         return [warn(AREA, f"OpenBao at {server} answers its health with {status}", "see its log")]
     return [ok(AREA, f"OpenBao at {server} is unsealed"), *versions.OPENBAO.checks(_version(body), server)]
