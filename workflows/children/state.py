@@ -58,7 +58,8 @@ def foreign_or_deleting(child: Child, marks: Marks) -> ChildState | None:
     """Returns the state of an object that must not be written, because it is foreign or being deleted. Else None."""
     meta = child.metadata
     if not marks.own(meta):
-        return ChildState(phase=Phase.REFUSED, message=describe_foreign_child(child.kind, meta.namespace, meta.name))
+        message = describe_foreign_child(child.kind, meta.namespace, meta.name, is_import="import" in child.spec)
+        return ChildState(phase=Phase.REFUSED, message=message)
     if child.deleting:
         held = f" (held by {', '.join(meta.finalizers)})" if meta.finalizers else ""
         message = f"{mention(reference_to(child))} is being deleted{held}; it is created again once it is gone."

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import timedelta
+from shlex import quote
 
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, as_fields
 from workflows.api.rotation import CredentialStatus
@@ -127,9 +128,11 @@ def _check_foreign_vhost(terms: UserTerms) -> Obstacle | None:
     if answers.tags is None or TAG in answers.tags or answers.permitted:
         return None
     name = terms.topology.vhost_name
+    tags = quote(",".join([*sorted(answers.tags), TAG]))  # the option replaces all tags
     message = (
         f"{terms.bus} has a vhost {name!r} that no order has made, and it is left alone. Order under another name, or"
-        f" let the broker's administrator hand it over: rabbitmqctl update_vhost_metadata {name} --tags {TAG}"
+        f" let the broker's administrator hand it over: `rabbitmqctl update_vhost_metadata {name} --tags={tags}`. With"
+        " deletionPolicy Delete, deleting the order then deletes the vhost and its messages."
     )
     return Obstacle(reasons.COLLISION, message)
 

@@ -84,12 +84,21 @@ def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -
     return references
 
 
-def describe_foreign_child(kind: Kind, namespace: str, name: str) -> str:
-    """The message for a foreign object that has a child's name."""
+def describe_foreign_child(kind: Kind, namespace: str, name: str, *, is_import: bool = False) -> str:
+    """The message for a foreign object that has a child's name.
+
+    is_import  the object is a K-ORC import, whose deletion leaves the resource in Keystone
+    """
+    if kind == SECRET or is_import:
+        otherwise = "Otherwise order under another name, or delete the object if it is not needed."
+    else:
+        otherwise = (
+            "Otherwise order under another name. Deleting the object can make its controller delete the resource that"
+            " it manages, including the data."
+        )
     return (
         f"The order is refusing to adopt pre-existing {kind} {namespace}/{name}: it was not created by this order, so"
-        " it is left alone. Order under another name, or delete the object if it is not needed. If it was this"
-        " order's, put back its labels."
+        f" it is left alone. If it was this order's, put back its labels. {otherwise}"
     )
 
 

@@ -97,7 +97,7 @@ async def test_vhost_and_user_created_by_hand_outlive_an_order_of_the_same_name(
     assert await by_hand() == before
 
     await order.place()
-    await bus.control(*message.partition("rabbitmqctl ")[2].split())
+    await bus.control(*message.partition("`rabbitmqctl ")[2].partition("`")[0].split())
     await order.resync()
     await order.ready_with(passwordGeneration=2)
     await order.delete()

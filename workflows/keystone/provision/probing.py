@@ -121,7 +121,8 @@ def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | 
 
     meta = probe.metadata
     if not probed.marks.own(meta):
-        return ChildState(phase=Phase.REFUSED, message=describe_foreign_child(probe.kind, meta.namespace, meta.name))
+        message = describe_foreign_child(probe.kind, meta.namespace, meta.name, is_import="import" in probe.spec)
+        return ChildState(phase=Phase.REFUSED, message=message)
 
     if probe.deleting:
         message = wait.deleting.format(named=named, report=korc.latest_message(probe))

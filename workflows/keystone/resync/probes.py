@@ -144,7 +144,8 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> 
     for probe in probes:
         meta = probe.metadata
         if not children.marks.own(meta):
-            return Reply(failure=describe_foreign_child(probe.kind, meta.namespace, meta.name))
+            is_import = "import" in probe.spec
+            return Reply(failure=describe_foreign_child(probe.kind, meta.namespace, meta.name, is_import=is_import))
     pending = [probe for probe in probes if not _has_result(probe, seen)]
     for probe in pending:
         # K-ORC would try again by itself, but a late result may be from the other side of an outage.
