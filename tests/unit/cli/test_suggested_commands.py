@@ -1,0 +1,110 @@
+"""The advice that depends on the installation or on the order. tests/e2e/outages runs the commands."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from activities.clients.errors import NotServed
+from worker.cli.doctor.installation import management, rights
+from worker.cli.doctor.plane import stores
+from worker.cli.reach import settings
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
+from workflows.api.orders.keystoneservice import KeystoneServiceSpec
+from workflows.controlplane import database
+from workflows.keystone import recreate
+from workflows.reconcile.ownership import describe_foreign_child
+
+CATALOG = {"catalog": {"serviceType": "dns"}}
+ACCOUNT = {"account": {"project": {"name": "billing", "create": True}}}
+
+
+def service(**blocks):
+    return KeystoneServiceSpec.model_validate({"controlPlaneRef": {"name": "cp"}, **blocks})
+
+
+@pytest.mark.parametrize(
+    ("blocks", "start"),
+    [
+        (ACCOUNT, "Delete the order"),
+        (ACCOUNT | CATALOG, "Remove spec.account from"),
+        (ACCOUNT | CATALOG | {"secret": {}}, "Remove spec.account and spec.secret from"),
+    ],
+)
+def test_advice_to_recreate_an_account_is_a_valid_edit_and_names_the_deleted_project(blocks, start):
+    advice = recreate.account(service(**blocks), project_is_gone=False)
+    assert advice.startswith(start)
+    assert "also deletes project 'billing'" in advice
+    assert "billing" not in recreate.account(service(**blocks), project_is_gone=True)
+
+
+def test_order_is_deleted_to_recreate_its_service_only_if_it_has_no_account():
+    assert recreate.catalog(service(**CATALOG)).startswith("Delete the order")
+    assert recreate.catalog(service(**CATALOG, **ACCOUNT)).startswith("Remove spec.catalog")
+    assert recreate.without_catalog(service(**CATALOG, **ACCOUNT), "X") == "remove spec.catalog from X"
+
+
+def empty_cluster(namespace="ops", account="c5c3-operator", name=""):
+    """A cluster without CRDs and permissions, whose ClusterRoleBinding names this ServiceAccount."""
+
+    async def get(*_):
+        return {"subjects": [{"kind": "ServiceAccount", "namespace": namespace, "name": account}]}
+
+    async def deny(*_):
+        return {"status": {"allowed": False}}
+
+    async def unserved(*_, **__):
+        raise NotServed("list", 404, "NotFound", "no CRD")
+
+    async def schemas(_):
+        return {}
+
+    return SimpleNamespace(name=name, get=get, create=deny, list=unserved, schemas=schemas)
+
+
+async def remedy_for_crd(cluster, kind, given):
+    return (await management.served("any", cluster, (kind,), "default", settings=given))[0].remedy
+
+
+async def test_install_command_keeps_the_operators_namespace_and_the_cluster():
+    given = settings(operator_namespace="ops").for_cluster(Path("/my config"), "prod")
+    where = "'--kubeconfig=/my config' --context=prod"
+    command = f"`c5c3-orders install --operator-namespace ops {where} | kubectl {where} apply --server-side"
+    assert command in (await rights.checks(empty_cluster(), given, "", "admin"))[0].remedy
+    assert command in await remedy_for_crd(empty_cluster(), KEYSTONE_USER, given)
+    assert "--serve NAMESPACE --operator-namespace ops" in await remedy_for_crd(
+        empty_cluster(), CONTROL_PLANE, settings()
+    )
+
+
+async def test_no_command_is_suggested_that_would_unbind_the_operator():
+    in_wrong_namespace = await rights.checks(empty_cluster(), settings(), "", "admin")
+    assert "--operator-namespace ops --service-account c5c3-operator" in in_wrong_namespace[0].remedy
+    renamed = empty_cluster("c5c3-system", "mine")
+    remedies = [check.remedy for check in (*in_wrong_namespace, *await rights.checks(renamed, settings(), "mine", "a"))]
+    remedies.append(await remedy_for_crd(renamed, KEYSTONE_USER, settings()))
+    assert [remedy for remedy in remedies if "kubectl" in remedy] == []
+
+
+async def test_target_cluster_without_a_crd_is_not_advised_to_install_the_operators_roles():
+    remedy = await remedy_for_crd(empty_cluster(name="edge-1"), KEYSTONE_USER, None)
+    assert remedy.endswith("upgrade the chart target-cluster-access on edge-1")
+
+
+@pytest.mark.parametrize(("ref", "is_offered"), [({}, True), ({"name": "corp"}, False)])
+def test_setup_eso_tenant_is_suggested_only_for_the_store_that_it_creates(ref, is_offered):
+    plane = ControlPlane.model_validate({"metadata": {"namespace": "a", "name": "cp"}, "spec": {"secretStoreRef": ref}})
+    for advice in (database.store_missing(plane, "").message, stores._creating_stores([plane])):
+        assert ("setup-eso-tenant" in advice, "spec.secretStoreRef" in advice) == (is_offered, not is_offered)
+
+
+@pytest.mark.parametrize(
+    ("kind", "is_import", "is_offered"),
+    [(SECRET, False, True), (KORC_PROJECT, True, True), (KORC_PROJECT, False, False)],
+)
+def test_deleting_a_foreign_object_is_suggested_only_if_it_manages_nothing(kind, is_import, is_offered):
+    advice = describe_foreign_child(kind, "a", "b", is_import=is_import)
+    assert ("or delete the object" in advice, "including the data" in advice) == (is_offered, not is_offered)
