@@ -67,5 +67,8 @@ LOGIN_OPTIONS = "--url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file
 """The options that `c5c3-orders openbao` needs for each step that writes to OpenBao."""
 STORE_OPTIONS = "--url OPENBAO_URL --kubeconfig FILE"
 """Those for the step `setup-eso-tenant`."""
-ONBOARDING = f"`c5c3-orders openbao setup-database-tenant NAMESPACE PLANE --kubeconfig FILE {LOGIN_OPTIONS}`"
-"""The command that messages name if OpenBao is not set up for a plane's database."""
+ONBOARDING = (
+    f"`c5c3-orders openbao setup-database-tenant NAMESPACE PLANE --kubeconfig FILE {LOGIN_OPTIONS}`"
+    " (with any --address and --server-address of an earlier run)"
+)
+"""The command that sets OpenBao up for a ControlPlane's database. It replaces the addresses of the connections."""

@@ -28,6 +28,7 @@ from workflows.api.openbao import ENGINE
 from workflows.children.state import command_to_recreate
 from workflows.declaration.kind import Registry
 
+_IF_OURS = "Unless it belongs to another management cluster"
 _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
 """A backup is at `KEY/NAMESPACE/ORDER/VALUE` + `credentials`, with a key of this table and its value."""
 
@@ -130,10 +131,12 @@ def _roles(
     for role in sorted(roles - ordered):
         # An order also has short-lived roles, named like its own with a suffix.
         if role.startswith(prefixes) and role.rpartition("-")[0] not in ordered:
+            # Without -sync, OpenBao only queues the revocation, so a failure would go unnoticed.
+            command = f"bao lease revoke -sync -prefix {ENGINE}/creds/{role}/ && bao delete {ENGINE}/roles/{role}"
             yield AuditFinding(
                 problem=Problem.LEFT_OVER,
                 text=f"the role {role} in OpenBao has no order",
-                remedy=f"bao lease revoke -prefix {ENGINE}/creds/{role}/; bao delete {ENGINE}/roles/{role}",
+                remedy=f"{_IF_OURS}: {command}",
             )
 
 
@@ -186,7 +189,7 @@ def _backups(
     stored = _stored(bao, mounts)
     for key in sorted(stored.keys() - pushed.keys()):
         text = f"the backup {key} in OpenBao has no order"
-        yield AuditFinding(problem=Problem.LEFT_OVER, text=text, remedy=stored[key].deletion(key))
+        yield AuditFinding(problem=Problem.LEFT_OVER, text=text, remedy=f"{_IF_OURS}: {stored[key].deletion(key)}")
     plane_keys = {plane.key for plane in planes}
     for key, owned in pushed.items():
         meta = owned.child.metadata

@@ -91,7 +91,7 @@
           help: >-
             For a role, an endpoint or an application credential, run the command in the message, and then
             `c5c3-orders resync {order}`. A deleted project or user cannot be brought back: the tenant deletes its order
-            and creates it again.
+            and creates it again. For a KeystoneService, follow the message instead.
         DisabledInKeystone:
           meaning: A resync has found that a resource was disabled in Keystone. An order never enables it again.
           who: platform
@@ -219,8 +219,9 @@
             `backup.enabled=false`, or `C5C3_BACKUP=false`.
             With OpenBao, create a missing store by
             `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`, with the namespace
-            that the message names. If the store is not Ready, check that OpenBao is unsealed. If it stays in deletion,
-            the message has the command that releases it.
+            that the message names. If the ControlPlane's `spec.secretStoreRef` names another store, create that one
+            instead. If the store is not Ready, check that OpenBao is unsealed. If it stays in deletion, the message has
+            the command that releases it.
         WaitingForServiceAccounts:
           meaning: K-ORC is creating the user or setting its password.
           who: platform
@@ -549,9 +550,9 @@
           <<: *secret-store-not-ready
           help: >-
             A service's account always needs OpenBao, because its Secret is delivered through it. Create a missing
-            store by `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`. If the
-            store is not Ready, check that OpenBao is unsealed. If it stays in deletion, the message has the command
-            that releases it.
+            store by `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`, unless the
+            ControlPlane's `spec.secretStoreRef` names another store. If the store is not Ready, check that OpenBao is
+            unsealed. If it stays in deletion, the message has the command that releases it.
           see: how-to/openbao.md
         WaitingForServiceAccounts:
           meaning: The project, the user, a role or the Secret is not ready yet.
@@ -1017,7 +1018,8 @@
           who: platform
           help: >-
             Set the chart's `planes.openBaoURL` or `C5C3_PLANES_OPENBAO_URL`, or run
-            `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`.
+            `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`. If
+            `spec.secretStoreRef` names another store, create that one instead.
         WaitingForClientCertificate:
           meaning: cert-manager has not issued the certificate for OpenBao.
           who: platform
