@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime
 from types import MappingProxyType
 
 from activities.clients.errors import ClusterError
@@ -16,7 +18,6 @@ from workflows.children.manifests import Manifests
 from workflows.delivery import backup, store
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen, fingerprint, mention
-from workflows.reconcile.verdict import not_ready
 
 Values = Mapping[str, str]
 _NONE: Values = MappingProxyType({})
@@ -78,9 +79,18 @@ def delivery_of(ctx: StepContext, layout: backup.Layout, values: Values, additio
     )
 
 
-async def deliver(ctx: StepContext, layout: backup.Layout, values: Values, additional: Values = _NONE) -> Decision:
-    """Backs the values up in OpenBao, and then writes the Secret beside the order, with the additional values."""
-    delivery = delivery_of(ctx, layout, values, additional)
+async def deliver(
+    ctx: StepContext,
+    layout: backup.Layout,
+    values: Values,
+    additional: Values = _NONE,
+    deadline: datetime | None = None,
+) -> Decision:
+    """Backs the values up in OpenBao, and then writes the Secret beside the order, with the additional values.
+
+    deadline  from this time on, the Secret does not wait for the backup
+    """
+    delivery = replace(delivery_of(ctx, layout, values, additional), deadline=deadline)
 
     def fill(body: Object) -> Object:
         if body["kind"] != SECRET:
@@ -94,6 +104,5 @@ async def deliver(ctx: StepContext, layout: backup.Layout, values: Values, addit
         is_released = store.is_released(projection.seen.of(delivery.push()))
         # The delivery would make the PushSecret hold the store again, and the store could never go.
         if is_released and await stores.is_being_deleted(ctx, ctx.plane.namespace):
-            fault = await stores.store_fault(ctx, ctx.plane.namespace)
-            return Decision(verdict=not_ready(backup.DELIVERY_READY, backup.BACKUP_NOT_SYNCED, fault))
+            delivery = replace(delivery, obstacle=await stores.store_fault(ctx, ctx.plane.namespace))
         return await projection.drive(lambda seen: backup.decide_delivery(delivery, seen))

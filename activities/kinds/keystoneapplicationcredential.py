@@ -63,15 +63,18 @@ async def deliver_credential(ctx: StepContext) -> Decision:
     if not (status.id and secret):
         message = f"The secret of generation {status.generation} is lost; the next generation is delivered."
         return Decision(verdict=not_ready(backup.DELIVERY_READY, reasons.WAITING, message, REFRESH_SECONDS))
-    block = KeystoneApplicationCredentialSpec.model_validate(ctx.inputs.order.spec).secret
-    consumer = await consumer_of(ctx, block, secret, ctx.plane.namespace)
+    spec = KeystoneApplicationCredentialSpec.model_validate(ctx.inputs.order.spec)
+    consumer = await consumer_of(ctx, spec.secret, secret, ctx.plane.namespace)
     values = clouds.credential_login(consumer.cloud, status.id, secret)
     additional = consumer.additional(values)
-    decision = await deliver(ctx, decide.LAYOUT, values, additional)
-    if not decision.verdict.status:
-        return decision
-    verdict = unreadable(additional) or decision.verdict
-    return replace(decision, verdict=verdict, fields={**decision.fields, DELIVERED_EXPIRY: None})
+    decision = await deliver(ctx, decide.LAYOUT, values, additional, status.delivery_deadline(spec.rotation))
+    if not decision.fields:
+        return decision  # the Secret does not have the live credential yet
+    decision = replace(decision, fields={**decision.fields, DELIVERED_EXPIRY: None})
+    refused = unreadable(additional)
+    if refused and decision.verdict.status:
+        return replace(decision, verdict=refused)
+    return decision
 
 
 @implements(kind.REVOKE)

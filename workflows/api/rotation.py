@@ -81,7 +81,7 @@ class CredentialStatus(Model):
     """The live application credential, and the previous one during its grace period.
 
     The status switches to a new credential before that is delivered. Until then, `delivered_expires_at` has the expiry
-    of the older credential that is still in the Secret.
+    of the older credential that is still in the Secret. If that one has leaked or is invalid, it counts as expired.
     """
 
     id: str | None = Field(None, alias="credentialID")
@@ -102,6 +102,12 @@ class CredentialStatus(Model):
             waits=bool(self.previous_generation),
             caveat=_REMAINING_ACCESS,
         )
+
+    def delivery_deadline(self, schedule: Schedule) -> datetime | None:
+        """Returns by when the live credential has to replace an older one in the Secret, even without a backup."""
+        if self.delivered_expires_at is None:
+            return None
+        return self.delivered_expires_at - schedule.grace_period / 2
 
     def lifetime(self, schedule: Schedule) -> Lifetime | None:
         """Returns the lifetime of the credential in the delivered Secret, or None if it does not expire."""

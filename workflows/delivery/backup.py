@@ -1,24 +1,30 @@
 """Decides on a delivery with a backup: source Secret, PushSecret, OpenBao, and then the Secret beside the order.
 
-Nothing is delivered before OpenBao has it. A PushSecret's `Ready` may refer to an earlier push, so its annotations
-record the content's hash and the version that was synced before. Secrets are compared by fingerprints.
+Normally a credential is delivered only after OpenBao has it. A PushSecret's `Ready` may refer to an earlier push, so
+its annotations record the content's hash and the version that was synced before. Secrets are compared by fingerprints.
 An installation without a backup leaves out the PushSecret.
+
+A missing backup is better than an outage. So if the delivered credential has leaked, is invalid or is about to expire,
+its successor is delivered first. The source Secret then has the annotation `c5c3.io/backup-pending`, and no later
+delivery waits either, until a backup has succeeded.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET
+from workflows.api.meta import Condition
 from workflows.api.meta import is_true
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, decide_declared
 from workflows.delivery import secret
 from workflows.delivery.external_secrets import push_spec, ready_detail, source_deleted
 from workflows.delivery.secret import WantedSecret, decide_secret, delivered_secret
-from workflows.reconcile.decision import Act, Decision, Write, write
+from workflows.reconcile.decision import Act, Decision, Write, annotate, patch, write
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.payloads import StepInput
@@ -30,6 +36,9 @@ DELIVERED = "Delivered"
 BACKUP_NOT_SYNCED = "BackupNotSynced"
 DELIVERY_REFUSED = secret.DELIVERY_REFUSED
 DELIVERY_ERROR = "DeliveryError"
+
+_BACKUP_PENDING = "c5c3.io/backup-pending"
+_WITHOUT_BACKUP = "has the current credential, which has no backup yet."
 
 
 @dataclass(frozen=True)
@@ -60,6 +69,8 @@ class Delivery:
     content     the fingerprint of each value of the source Secret
     additional  the same for the values that only the delivered Secret has, because they need no backup
     backs_up    False if the installation has turned the backup off
+    deadline    from this time on, the delivery does not wait for the backup. None if it always waits
+    obstacle    why the PushSecret must not be written now, or an empty string
     """
 
     layout: Layout
@@ -68,6 +79,8 @@ class Delivery:
     content: Mapping[str, str]
     additional: Mapping[str, str] = field(default_factory=dict)
     backs_up: bool = True
+    deadline: datetime | None = None
+    obstacle: str = ""
 
     @property
     def wanted(self) -> dict[str, str]:
@@ -99,10 +112,42 @@ class Delivery:
 
 def decide_delivery(delivery: Delivery, seen: Seen) -> Decision:
     """Returns `DeliveryReady` and the next write. The first object that is not up to date decides."""
-    for check in (_check_source, _check_backup, _check_secret):
-        if decision := check(delivery, seen):
-            return decision
+    if decision := _check_source(delivery, seen):
+        return decision
+    if unsynced := _check_backup(delivery, seen):
+        return _before_backup(delivery, unsynced, seen)
+    if decision := _check_secret(delivery, seen):
+        return decision
+    if _is_backup_pending(delivery, seen):
+        removal = patch(delivery.source, {"metadata": {"annotations": {_BACKUP_PENDING: None}}})
+        return replace(_delivered(delivery), writes=(removal,))
     return _delivered(delivery)
+
+
+def lacks_only_backup(condition: Condition) -> bool:
+    """True if the condition reports that the current credential was delivered before its backup."""
+    return condition.reason == BACKUP_NOT_SYNCED and _WITHOUT_BACKUP in condition.message
+
+
+def _before_backup(delivery: Delivery, unsynced: Decision, seen: Seen) -> Decision:
+    """Decides while OpenBao lacks the current credential. `unsynced` is the decision on the PushSecret."""
+    if not delivery.inputs.order.status.get("secretName"):
+        return unsynced  # a first delivery always waits
+    if not _is_backup_pending(delivery, seen):
+        if delivery.deadline is None or seen.now < delivery.deadline:
+            return replace(unsynced, verdict=unsynced.verdict.model_copy(update={"until": delivery.deadline}))
+        return replace(unsynced, writes=(annotate(delivery.source, _BACKUP_PENDING, "true"),))
+    if decision := _check_secret(delivery, seen):
+        return decision
+    message = f"{mention(delivery.delivered)} {_WITHOUT_BACKUP} {unsynced.verdict.message}"
+    verdict = unsynced.verdict.model_copy(update={"message": message})
+    return replace(unsynced, verdict=verdict, fields=_delivered(delivery).fields)
+
+
+def _is_backup_pending(delivery: Delivery, seen: Seen) -> bool:
+    """True if a delivery has skipped its backup, and no backup has succeeded since."""
+    live = seen.of(delivery.source)
+    return live is not None and _BACKUP_PENDING in live.metadata.annotations
 
 
 def _check_source(delivery: Delivery, seen: Seen) -> Decision | None:
@@ -117,6 +162,8 @@ def _check_source(delivery: Delivery, seen: Seen) -> Decision | None:
 def _check_backup(delivery: Delivery, seen: Seen) -> Decision | None:
     if not delivery.backs_up:
         return None
+    if delivery.obstacle:
+        return Decision(verdict=not_ready(DELIVERY_READY, BACKUP_NOT_SYNCED, delivery.obstacle))
     live = seen.of(delivery.push())
     digest = delivery.content[delivery.layout.digest_key]
     stem = f"c5c3.io/{delivery.inputs.ref.kind.lower()}-push"

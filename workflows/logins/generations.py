@@ -167,6 +167,8 @@ class Generations(Overlap):
     def switched(self, number: int, at: datetime) -> Self:
         # An expired credential is deleted before its successor is delivered, so its child cannot supply the date later.
         outgoing = self.status.delivered_expires_at or self.status.expires_at
+        if self.live and self._live_may_be_rejected:
+            outgoing = min(outgoing or at, at)
         return super().switched(number, at)._with(delivered_expires_at=outgoing)
 
     def reported(self) -> CredentialStatus:
@@ -177,8 +179,22 @@ class Generations(Overlap):
         """Returns the expiry of the credential in the delivered Secret, or None if that is the live one."""
         for number in self.credentials:
             if self.is_delivered(number):
-                return None if number == self.live else self.expiry_of(number)
+                return None if number == self.live else self._end_of_use(number)
         return self.status.delivered_expires_at
+
+    def _end_of_use(self, number: int) -> datetime | None:
+        """Returns until when clients can use this older generation. A leaked or invalid one is of no further use."""
+        ends = [self.expiry_of(number), self.status.delivered_expires_at]
+        if number <= self.revoked or self.ended(number):
+            ends.append(self.seen.now)
+        return min(filter(None, ends), default=None)
+
+    @property
+    def _live_may_be_rejected(self) -> bool:
+        """True if Keystone probably rejects the live credential, as after the loss of one of its roles."""
+        if self.ended(self.live) or self.live <= self.revoked:
+            return True
+        return bool(self.live_roles - self.terms.roles) or self._has_other_scope
 
     def failed(self, number: int) -> bool:
         return failed(self.credentials[number])
@@ -230,10 +246,14 @@ class Generations(Overlap):
             return "stays delivered, but does not have the roles and access rules that the order names now"
         if not self.terms.names_roles and self.terms.roles and self.terms.roles.isdisjoint(self.live_roles):
             return "has none of the roles that are bound now"
-        scope = self.credentials[self.live].metadata.annotations.get(SCOPE)
-        if scope is not None and scope != self.terms.scope_digest:  # CobaltCore's credentials record no scope
+        if self._has_other_scope:
             return "was made for another user, project or set of roles"
         return ""
+
+    @property
+    def _has_other_scope(self) -> bool:
+        scope = self.credentials[self.live].metadata.annotations.get(SCOPE)
+        return scope is not None and scope != self.terms.scope_digest  # CobaltCore's credentials record no scope
 
     @property
     def highest_restored(self) -> int:

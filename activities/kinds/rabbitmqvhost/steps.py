@@ -14,6 +14,7 @@ from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.kinds import BROKER_VHOST
 from workflows.api.orders.rabbitmqvhost import RabbitMQVhostSpec, users_in
+from workflows.children.manifests import revoked
 from workflows.children.removal import decide_removal
 from workflows.delivery.backup import DELIVERY_READY
 from workflows.delivery.secret import delivered_reference
@@ -50,7 +51,9 @@ async def provision_vhost(ctx: StepContext) -> Decision:
 async def deliver_vhost(ctx: StepContext) -> Decision:
     """Delivers the live generation, with the address that the order's cluster reaches."""
     ref = ctx.inputs.ref
-    topology = await _read_topology(ctx)
+    raw = await ctx.management.get(BROKER_VHOST, ctx.plane.namespace, ctx.children.name("vhost"))
+    vhost = child_of(BROKER_VHOST, raw) if raw else None
+    topology = Topology(ctx.children, cluster_of(vhost) if vhost else bus.cluster_name(ctx.plane))
     try:
         rabbit = await broker.find(ctx.management, ctx.plane.namespace, topology.cluster)
     except NoBroker as error:
@@ -62,7 +65,8 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     if tls and rabbit.missing_secret:  # a delivery would take the CA out of a working Secret
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, rabbit.missing_secret))
 
-    number = users_in(ctx.inputs.order.status).generation or 0
+    users = users_in(ctx.inputs.order.status)
+    number = users.generation or 0
     password = await read_value(ctx, ctx.children, f"{PASSWORD}{number}", "password")
     if not password:
         message = f"The password of generation {number} is lost; the next generation is delivered."
@@ -72,7 +76,9 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     additional = {}
     if tls and rabbit.certificate.authority:
         additional[delivery.CA] = rabbit.certificate.authority
-    decision = await deliver(ctx, delivery.LAYOUT, values, additional)
+    # After `rotate --now`, the leaked user stays until its successor is delivered.
+    is_revoking = (users.revoked_generation or 0) < revoked(vhost)
+    decision = await deliver(ctx, delivery.LAYOUT, values, additional, users.last_rotation if is_revoking else None)
     if not decision.verdict.status:
         return decision
     verdict = delivery.check_certificate(decision.verdict, ref, to, rabbit.bus, tls=tls)
@@ -81,8 +87,8 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
 
 @implements(kind.ROTATION)
 async def request_vhost_user(ctx: StepContext, generation: int) -> None:
-    revoked = generation if ctx.inputs.order.revokes else 0
-    await request_generation(ctx, BROKER_VHOST, "vhost", generation + 1, revoked)
+    leaked = generation if ctx.inputs.order.revokes else 0
+    await request_generation(ctx, BROKER_VHOST, "vhost", generation + 1, leaked)
 
 
 async def _check_new_order(ctx: StepContext, rabbit: Broker) -> Decision | None:
@@ -134,11 +140,3 @@ async def _move_to_new_broker(ctx: StepContext, projection: Projection, cause: s
     removing = await projection.drive(lambda seen: decide_removal(declared, ctx.marks, ctx.plane, seen))
     message = f"{cause} The vhost is made again on {bus.cluster_name(ctx.plane)}, without its messages."
     return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_VHOST, message), writes=removing.writes)
-
-
-async def _read_topology(ctx: StepContext) -> Topology:
-    """Returns the order's `Topology`, on the broker that its Vhost names. Without a Vhost, that is the plane's."""
-    raw = await ctx.management.get(BROKER_VHOST, ctx.plane.namespace, ctx.children.name("vhost"))
-    if raw is None:
-        return Topology(ctx.children, bus.cluster_name(ctx.plane))
-    return Topology(ctx.children, cluster_of(child_of(BROKER_VHOST, raw)))

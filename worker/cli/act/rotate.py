@@ -21,6 +21,7 @@ from worker.cli.reach import Reach
 from workflows.api.kinds import MARIADB_DATABASE
 from workflows.api.meta import Model
 from workflows.api.requests import ROTATE, ROTATE_NOW, LiveCredential
+from workflows.delivery.backup import lacks_only_backup
 from workflows.reconcile import gates
 from workflows.reconcile.conditions import PAUSED, READY
 from workflows.reconcile.order import OrderRef
@@ -142,7 +143,8 @@ class _Request:
         unmet = [condition for condition in conditions if condition.status != "True"]
         # `Ready` alone reports a failure outside the steps.
         types = [READY] if len(unmet) == 1 else self._types
-        return [f"{condition.reason}: {condition.message}" for condition in unmet if condition.type in types]
+        blocking = [condition for condition in unmet if condition.type in types and not lacks_only_backup(condition)]
+        return [f"{condition.reason}: {condition.message}" for condition in blocking]
 
 
 async def run(reach: Reach, *, ref: OrderRef, timeout: float, now: bool, output: str) -> int:
@@ -269,6 +271,8 @@ def _result(request: _Request) -> RotationResult | RefreshResult:
         return RefreshResult(
             order=ref.workflow_id, credentials_refreshed_at=issued, revoked=request.now, remark=remark, warning=warning
         )
+    if any(map(lacks_only_backup, orders.conditions_of(request.subject.raw))):
+        remark = f"The new credential has no backup in OpenBao yet. {remark}".strip()
     waits_on = "" if request.is_delivered else request.obstacle
     rotated = Rotated(generation=request.live.generation, delivered=request.is_delivered, waits_on=waits_on)
     return RotationResult(order=ref.workflow_id, rotated=rotated, revoked=request.now, remark=remark)

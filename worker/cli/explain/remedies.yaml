@@ -447,7 +447,9 @@
             True: the Secret holds the current credential.
         KeystoneNotPublished: *keystone-not-published
         BackupNotSynced: &backup-not-synced
-          meaning: The credential is not in OpenBao yet, so the Secret keeps the previous one.
+          meaning: >-
+            The credential is not in OpenBao yet. The Secret keeps the previous one, unless that has leaked or is about
+            to expire.
           who: platform
           help: >-
             Run `c5c3-orders doctor`, which checks the SecretStore and OpenBao, and read the events of the PushSecret
