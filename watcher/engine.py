@@ -37,8 +37,10 @@ from watcher.metrics import GaugeValues
 from watcher.queue.checkpoint import Checkpoint
 from watcher.queue.lingering import signal_blocked
 from watcher.queue.lockouts import LockoutListener
+from watcher.queue.overdue import signal_overdue
 from watcher.queue.probes import Probes
 from watcher.queue.recovery import Recovery
+from watcher.queue.resyncs import PeriodicResyncs
 from watcher.queue.signals import Signaller
 from watcher.queue.start import Start
 from watcher.queue.stuck import StuckRuns
@@ -70,6 +72,7 @@ class Engine:
         pace: Pace | None = None,
         namespace: str = "",
         release: str = "",
+        resync_seconds: int = 0,
     ) -> None:
         self._sources = sources_of(registry)
         self.index = Index(registry)
@@ -82,6 +85,7 @@ class Engine:
         self._recovery = Recovery(signaller, self.index, self.queue)
         self._lockouts = LockoutListener(signaller, self.index, self.queue)
         self._stuck = StuckRuns(signaller, self.index, self._signal_again)
+        self._resyncs = PeriodicResyncs(signaller, self.index, resync_seconds)
         self._clusters_namespace = clusters_namespace
         self._pace = pace or Pace()
 
@@ -95,6 +99,8 @@ class Engine:
             group.create_task(self.queue.run())
             group.create_task(self._recovery.run())
             group.create_task(self._stuck.run())
+            group.create_task(self._resyncs.run())
+            group.create_task(signal_overdue(self.index.statistics, self.queue.enqueue))
             group.create_task(signal_blocked(self.index, self.queue.enqueue))
             group.create_task(Probes(self.index, self._clusters, self.queue.enqueue).run())
             group.create_task(remember_named_secrets(self.index, lambda: self.streams))

@@ -115,6 +115,7 @@ async def lead(
         rates=rates,
         namespace=settings.operator_namespace,
         release=_release(settings, temporal_id),
+        resync_seconds=settings.resync_seconds,
     )
     try:
         await health.engine.run()

@@ -17,6 +17,11 @@ class WatcherSettings(ConnectionSettings):
         10.0, ge=0.1, le=1000, description="the number of Ready orders signalled per second after a start"
     )
     ring_concurrency: int = Field(10, ge=1, le=200, description="the maximum number of signals in flight")
+    resync_seconds: int = Field(
+        86400,
+        ge=0,
+        description="the period in which each Ready order is resynced once, to detect drift; 0 turns it off",
+    )
     backup: bool = Field(True, description="the worker's setting; after a change, a start reconciles every order")
     planes_openbao_url: str | None = Field(
         None, description="the worker's setting; after a change, a start reconciles every order"

@@ -33,7 +33,9 @@ from activities.clients import saved
 PREFIX = "C5C3_"
 _NOT_OURS = "C5C3_STACK_"  # the local stack's own settings, set beside ours on a developer's machine
 
-WATCHER_ONLY = frozenset({"leader_election", "rings_per_second", "cold_rings_per_second", "ring_concurrency"})
+WATCHER_ONLY = frozenset(
+    {"leader_election", "rings_per_second", "cold_rings_per_second", "ring_concurrency", "resync_seconds"}
+)
 """The watcher's own settings. They are repeated here, because the worker does not import the watcher."""
 
 TEMPORAL_LOGIN = (

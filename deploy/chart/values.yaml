@@ -190,7 +190,7 @@ worker:
 
 watcher:
   replicas: 2
-  # ringsPerSecond, coldRingsPerSecond, ringConcurrency: see docs/settings.md.
+  # resyncSeconds, ringsPerSecond, coldRingsPerSecond, ringConcurrency: see docs/settings.md.
   settings: {}
   resources:
     requests: {cpu: 50m, memory: 192Mi}

@@ -278,19 +278,22 @@ class EventHandler:
         body = event.body
         for ref in event.named:
             if needs_run(self._source.kind, body):
-                self._report_refused_login(ref, body)
-                self._index.put(
+                unmet = changes.unmet_reasons(body) | changes.rejections(body)
+                self._report_refused_login(ref, body, unmet)
+                rivals = self._index.put(
                     ref,
                     plane_of(body),
                     uid=str(body["metadata"].get("uid") or ""),
                     ready=changes.converged(body),
                     unreported=changes.unreported(body),
                     keeps=_unless_malformed(partial(self._source.keeps, ref, body)),
-                    unmet=changes.unmet_reasons(body),
+                    unmet=unmet,
                     cites=self._cites(ref, body),
                     names=_unless_malformed(partial(wanted_names, self._index.registry[ref.kind], ref, body)) or (),
                 )
                 self._index.statistics.put(ref, body)
+                if rivals:
+                    self._enqueue(rivals)
             else:
                 self._drop(ref)
             self._link(ref, body)  # even an order that is not served holds its targets until it is gone
@@ -301,13 +304,13 @@ class EventHandler:
         cites = self._index.registry[ref.kind].identity.cites
         return _unless_malformed(lambda: cites(body.get("status") or {})) or frozenset()
 
-    def _report_refused_login(self, ref: OrderRef, body: Object) -> None:
+    def _report_refused_login(self, ref: OrderRef, body: Object, unmet: frozenset[str]) -> None:
         """Enqueues the order's plane if the order has just begun to report that Keystone refuses K-ORC's login.
 
         The plane's reconciliation then probes that login. This applies only to a Ready plane that c5c3-orders serves.
         """
-        refused = korc.AUTHENTICATION_FAILED
-        if refused in changes.unmet_reasons(body) and not self._index.reports(ref, refused):
+        rejections = unmet & {korc.AUTHENTICATION_FAILED, changes.ADMIN_REJECTED}
+        if not all(self._index.reports(ref, rejection) for rejection in rejections):
             namespace, name = plane_of(body)
             plane = OrderRef(kind=CONTROL_PLANE.kind, cluster="", namespace=namespace, name=name)
             if self._index.is_ready(plane) and plane != ref:

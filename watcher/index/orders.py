@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import chain
 from typing import NamedTuple
 
@@ -92,7 +92,9 @@ class Index:
         """
         if ref not in self._entries:
             return set()
-        names = set(self._entries[ref].names)
+        return self._waiting_for(set(self._entries[ref].names), ref)
+
+    def _waiting_for(self, names: set[str], ref: OrderRef) -> set[OrderRef]:
         on_same_plane = {other for other in self.waiting(Awaited.NAME) if self.plane(other) == self.plane(ref)}
         waiting = on_same_plane | self.waiting(Awaited.GRANT)
         return {other for other in waiting if names.intersection(self._entries[other].names)} - {ref}
@@ -105,8 +107,12 @@ class Index:
         return {ref for ref, ids in self._cites.items() if id_ in ids}
 
     def reports(self, ref: OrderRef, reason: str) -> bool:
-        """True if the order had a False condition with this reason at its last event."""
-        return ref in self._waiting.get(reason, ())
+        """True if the order reported this at its last event: the reason of a False condition, or a rejection."""
+        return ref in self.reporting(reason)
+
+    def reporting(self, reason: str) -> Collection[OrderRef]:
+        """Returns the orders for which `reports` is True."""
+        return self._waiting.get(reason, ())
 
     def surroundings(self, ref: OrderRef) -> bytes:
         """Returns a digest of what a known order depends on, besides itself and its children.
@@ -116,14 +122,14 @@ class Index:
         """
         plane = self._entries[ref].plane
         views = self.planes.get(plane)
-        named = self._digest_of_named(plane, ref.kind)
+        named = self.digest_of_named(plane, ref.kind)
         clusters = (ref.cluster, self._keystones.get(plane, ("", ""))[0])
         registrations = b"".join(self.registrations.get(name, b"") for name in clusters)
         lacking = "".join(kind.plural for kind in self._lacking(ref.kind))
         view = views.view(ref) if views else b""
         return f"{named} {self.links.digest(ref)} {lacking}".encode() + view + registrations
 
-    def _digest_of_named(self, plane: Plane, kind: str) -> int:
+    def digest_of_named(self, plane: Plane, kind: str) -> int:
         """Sums the digests of the objects that the plane names, and of the Secrets that those name in turn."""
         use = self.registry[kind].plane
         followed_by_others = set(self.registry.followed_kinds).difference(use.follows if use else ())
@@ -199,7 +205,11 @@ class Index:
         unmet: frozenset[str] = frozenset(),
         cites: frozenset[str] = frozenset(),
         names: tuple[str, ...] = (),
-    ) -> None:
+    ) -> set[OrderRef]:
+        """Records an order. Returns the orders that wait for a name which an edit of this one has released."""
+        earlier = self._entries[ref].names if ref in self._entries else ()
+        if not ready:  # the resource of a removed name may exist until the order is Ready again
+            names = tuple(dict.fromkeys((*earlier, *names)))
         self._remove_entry(ref)
         if cites:
             self._cites[ref] = cites
@@ -209,6 +219,8 @@ class Index:
             self.names.put(ref, uid)
         self._entries[ref] = _Entry(plane, ready, unreported, keeps, names)
         self._orders_of.setdefault(plane, set()).add(ref)
+        released = set(earlier).difference(names)
+        return self._waiting_for(released, ref) if released else set()
 
     def with_keystone_on(self, cluster: str) -> frozenset[OrderRef]:
         """Returns the orders, on any cluster, whose plane has its Keystone and databases on this cluster."""

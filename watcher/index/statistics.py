@@ -73,6 +73,7 @@ class OrderStatistics:
         self._rotations: dict[OrderRef, float] = {}
         self._unfinished: set[OrderRef] = set()
         self._expiries: dict[OrderRef, Expiry] = {}
+        self._dates: dict[OrderRef, tuple[float, ...]] = {}
 
     def put(self, ref: OrderRef, body: Object) -> None:
         before = self._states.get(ref)
@@ -95,12 +96,20 @@ class OrderStatistics:
         self._rotations.pop(ref, None)
         self._unfinished.discard(ref)
         self._expiries.pop(ref, None)
+        self._dates.pop(ref, None)
 
     def is_pressing(self, ref: OrderRef) -> bool:
         """True if the order's signal is to go first, because it is being deleted or its rotation is due."""
         if ref in self._states and self._states[ref].deleting:
             return True
         return ref in self._rotations and self._rotations[ref] <= time.time()
+
+    def dates_before(self, limit: float) -> set[tuple[OrderRef, float]]:
+        """Returns each order's dates for a rotation or the end of a grace period that are earlier than this time."""
+        dates = {(ref, date) for ref, own in self._dates.items() for date in own if date < limit}
+        # Without a schedule, the status has no date for the replacement of a credential that expires.
+        replacements = ((ref, expiry.replace_at.timestamp()) for ref, expiry in self._expiries.items())
+        return dates | {(ref, date) for ref, date in replacements if date < limit}
 
     def counts(self) -> Counter[tuple[str, bool, str]]:
         """Counts orders by kind, readiness and reason. A kind without orders reports zero."""
@@ -167,6 +176,9 @@ class OrderStatistics:
         if upcoming.unfinished:
             self._unfinished.add(ref)
         dates = [_epoch_seconds(date) for date in upcoming.dates if date]
+        self._dates.pop(ref, None)
+        if changes.not_deleted(body):
+            self._dates[ref] = (*dates, _epoch_seconds(upcoming.grace_ends)) if upcoming.grace_ends else tuple(dates)
         if upcoming.requested:
             dates += [time.time(), before or time.time()]
         if dates and changes.not_deleted(body):

@@ -27,7 +27,7 @@ from workflows.api.controlplane import PAUSED
 from workflows.api.lockout import Lockout
 from workflows.lockout import contract
 from workflows.reconcile.naming import fairness_key
-from workflows.reconcile.order import CHANGED, OrderRef
+from workflows.reconcile.order import CHANGED, RESYNC, OrderRef
 from workflows.reconcile.times import rfc3339
 from workflows.run import search
 
@@ -66,6 +66,9 @@ class Signaller(Protocol):
 
         `plane` is the order's plane. None means that the order is not known to exist, so no run is started.
         """
+
+    async def send_resync(self, ref: OrderRef) -> None:
+        """Sends the signal `resync` to the order's open run. Raises `NotAccepted`."""
 
     async def signal_lockout(self, lockout: Lockout) -> None:
         """Signals the lockout's run, and starts one if none is open. Raises `NotAccepted`."""
@@ -132,6 +135,12 @@ class TemporalSignaller:
                 raise _not_accepted(error) from None
             except Exception as error:  # one order's failure must not stop the other signals
                 raise NotAccepted(f"{type(error).__name__}: {error}", affects_all=False) from None
+
+    async def send_resync(self, ref: OrderRef) -> None:
+        try:
+            await self._client.get_workflow_handle(ref.workflow_id).signal(RESYNC, rpc_timeout=RPC_TIMEOUT)
+        except RPCError as error:
+            raise _not_accepted(error) from None
 
     async def _start(self, ref: OrderRef, plane: Plane) -> None:
         await self._client.start_workflow(

@@ -123,11 +123,13 @@ class NextRotation:
     dates       the scheduled times, as the status has them
     requested   the spec declares a later generation than the live one
     unfinished  clients still use a credential whose grace period is over
+    grace_ends  the end of the running grace period
     """
 
     dates: tuple[str | None, ...] = ()
     requested: bool = False
     unfinished: bool = False
+    grace_ends: str | None = None
 
 
 def read_next_rotation(generation_field: str, date_field: str, spec: Spec, status: Mapping[str, Any]) -> NextRotation:
@@ -138,7 +140,9 @@ def read_next_rotation(generation_field: str, date_field: str, spec: Spec, statu
     """
     live = status.get(generation_field) or 0
     declared = spec.get(generation_field, 1)
-    return NextRotation((status.get(date_field),), requested=0 < live < declared)
+    return NextRotation(
+        (status.get(date_field),), requested=0 < live < declared, grace_ends=status.get("previousCredentialDeleteAt")
+    )
 
 
 @dataclass(frozen=True, eq=False)
@@ -146,7 +150,7 @@ class Rotation:
     """Declares how a kind's credential is replaced on request, by the update `rotate` or by an annotation.
 
     activity  the activity type that requests the next credential
-    upcoming  for the metric of overdue rotations, given spec and status
+    upcoming  for the metric of overdue rotations and the signal after a lost timer, given spec and status
     """
 
     activity: str

@@ -35,10 +35,11 @@ _LONGEST_DELAY = timedelta(hours=2)
 
 @dataclass(frozen=True)
 class Expiry:
-    """When the credential in an order's Secret expires, and from when on that calls for a warning."""
+    """When the credential in an order's Secret expires, when the warning begins, and when its replacement is due."""
 
     at: datetime
     warn_from: datetime
+    replace_at: datetime
 
     def needs_warning(self, now: datetime) -> bool:
         return self.warn_from <= now
@@ -61,7 +62,7 @@ def expiry_of(kind: OrderKind, spec: Spec, status: Mapping[str, Any], *, deleted
     if unready_since is not None and unready_since < lifetime.replace_at:
         stalled_at = max(unready_since + _PASSING_WAIT, lifetime.expires_at - _LAST_HOUR)
         warn_from = min(warn_from, stalled_at)
-    return Expiry(lifetime.expires_at, warn_from)
+    return Expiry(lifetime.expires_at, warn_from, lifetime.replace_at)
 
 
 def _unready_since(conditions: tuple[Condition, ...]) -> datetime | None:

@@ -34,7 +34,12 @@ from workflows.reconcile.payloads import OrderSeen
 def _upcoming(spec: Spec, status: Mapping[str, Any]) -> NextRotation:
     live = status.get("passwordGeneration") or 0
     requested = 0 < live < spec.get("passwordGeneration", 1)
-    return NextRotation((status.get("nextRotation"),), requested, unfinished=bool(status.get(CONNECTED_USERS)))
+    return NextRotation(
+        (status.get("nextRotation"),),
+        requested,
+        unfinished=bool(status.get(CONNECTED_USERS)),
+        grace_ends=status.get("previousPasswordDeleteAt"),
+    )
 
 
 def _live_credential(_spec: Spec, status: Mapping[str, Any]) -> LiveCredential:

@@ -127,6 +127,7 @@ class Recorder:
         self.queued = 0
         self.stopped: list[OrderRef] = []
         self.stuck: list[OrderRef] = []
+        self.resyncs: list[OrderRef] = []
         self.at_once = 0
         self.most_at_once = 0
 
@@ -145,6 +146,11 @@ class Recorder:
             return "rung" if start else "signalled"
         finally:
             self.at_once -= 1
+
+    async def send_resync(self, ref: OrderRef) -> None:
+        if self.refusing:
+            raise self.refusing
+        self.resyncs.append(ref)
 
     async def signal_lockout(self, lockout: Lockout) -> None:
         if self.refusing:

@@ -75,7 +75,7 @@ EVERYTHING: Object = {
         "priorityClassName": "system-cluster-critical",
     },
     "watcher": {
-        "settings": {"ringsPerSecond": 20.5, "coldRingsPerSecond": 0.1, "ringConcurrency": 5},
+        "settings": {"ringsPerSecond": 20.5, "coldRingsPerSecond": 0.1, "ringConcurrency": 5, "resyncSeconds": 0},
         "extraEnv": [{"name": "SSL_CERT_FILE", "value": "/etc/authorities/all.pem"}],
         "extraVolumes": [{"name": "authorities", "configMap": {"name": "authorities"}}],
         "extraVolumeMounts": [{"name": "authorities", "mountPath": "/etc/authorities", "readOnly": True}],
@@ -214,6 +214,7 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
         found |= {"leader_election": values["leaderElection"]["enabled"]}
         names = {
             "rings_per_second": "ringsPerSecond",
+            "resync_seconds": "resyncSeconds",
             "cold_rings_per_second": "coldRingsPerSecond",
             "ring_concurrency": "ringConcurrency",
         }

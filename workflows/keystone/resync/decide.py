@@ -139,10 +139,7 @@ class Inquiry:
         remarks = []
         cause = state.failure.rstrip(".")
         if state.refused:
-            remarks.append(
-                f"Keystone refuses the plane's admin ({cause}). It is not asked again before the next resync; check"
-                f" ControlPlane {self.children.plane.key} first."
-            )
+            remarks.append(findings.describe_rejected_admin(cause, self.children.plane.key))
         elif state.failure:
             remarks.append(f"The last resync has no whole answer from Keystone, and is repeated ({cause}).")
         if state.wanted and not state.id and due_at is not None:

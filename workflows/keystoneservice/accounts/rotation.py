@@ -134,7 +134,10 @@ def announced(_spec: Spec, status: Mapping[str, Any]) -> NextRotation:
     """Returns the times in the status at which the password and the application credential are rotated next."""
     account = status.get("account") or {}
     credential = account.get("applicationCredential") or {}
-    return NextRotation((account.get("nextPasswordRotation"), credential.get("nextRotation")))
+    return NextRotation(
+        (account.get("nextPasswordRotation"), credential.get("nextRotation")),
+        grace_ends=credential.get("previousCredentialDeleteAt"),
+    )
 
 
 def _declares_credentials(spec: Spec) -> bool:
