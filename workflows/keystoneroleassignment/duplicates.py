@@ -29,13 +29,13 @@ def folded_group(spec: Spec) -> str:
 
 
 def wanted_grant(ref: OrderRef, spec: KeystoneRoleAssignmentSpec) -> dict[Kind, str]:
-    """Returns the role and its holder. The project is left out, because orders can name one project differently."""
-    holder = ""
-    if spec.group is not None:
-        holder = spec.group.name
-    elif spec.user_ref is not None:
-        holder = f"{ref.namespace}/{spec.user_ref.name}"
-    return {KORC_ROLE_ASSIGNMENT: f"{keystone_name_key(spec.role)} of {holder}"}
+    """Returns who gets the role, so that the watcher can find the orders that may wait for this one's claim.
+
+    The claim is on ids, and two orders have different names for them after a rename in Keystone. So the names of the
+    project, the role and a group are left out.
+    """
+    holder = f"{ref.namespace}/{spec.user_ref.name}" if spec.user_ref else "a group"
+    return {KORC_ROLE_ASSIGNMENT: holder}
 
 
 def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:

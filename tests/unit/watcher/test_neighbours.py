@@ -70,13 +70,31 @@ def deletion_signals_waiter(deleted, waiting, namespace="team-b", plane="cp"):
         ((DATABASE, {}), (DATABASE, {"databaseName": "owner"}), True),
         ((DATABASE, {}), (DATABASE, {}), False),
         ((ROLE, of_group("People", "Member")), (ROLE, of_group("people")), True),
-        ((ROLE, of_group("others")), (ROLE, of_group("people")), False),
-        ((ROLE, of_group("people", "reader")), (ROLE, of_group("people")), False),
+        # After a rename in Keystone, two names stand for one group or one role.
+        ((ROLE, of_group("renamed")), (ROLE, of_group("people")), True),
+        ((ROLE, of_group("people", "renamed")), (ROLE, of_group("people")), True),
+        ((ROLE, of_user("a")), (ROLE, of_group("people")), False),
         ((ROLE, of_user("a")), (ROLE, of_user("a")), False),
     ],
 )
 def test_deletion_signals_a_colliding_order_only_if_both_want_one_name(deleted, waiting, is_signalled):
     assert deletion_signals_waiter(deleted, waiting) == is_signalled
+
+
+def test_edit_that_releases_a_name_signals_the_waiting_order_once_the_resource_is_gone():
+    house = House()
+    condition = {"type": "Some", "status": "False", "reason": collision_reasons(REGISTRY[ENTRY.kind])[0]}
+    waiter = with_spec(order("waiter"), {"serviceType": "dns"}) | {"status": {"conditions": [condition]}}
+    house.handler(ENTRY).listed([waiter])
+    owner = order("owner", "team-b")
+    house.handler(SERVICE).on_event("ADDED", ready(with_spec(owner, {"catalog": {"serviceType": "dns"}})))
+    assert signalled(house) == "owner"
+
+    edited = with_spec(owner, account(creates=False))
+    house.handler(SERVICE).on_event("MODIFIED", edited)
+    assert "waiter" not in signalled(house)
+    house.handler(SERVICE).on_event("MODIFIED", ready(edited))
+    assert "waiter" in signalled(house)
 
 
 def test_deletion_on_another_plane_frees_a_grant_but_no_name():
