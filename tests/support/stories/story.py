@@ -383,6 +383,10 @@ class Story:
             self.resyncs.holds()
             await asyncio.sleep(seconds)
 
+    def signal(self, ref: OrderRef) -> None:
+        """Makes the next turn reconcile this order."""
+        self._seen.pop(ref, None)
+
     def _woken(self, ref: OrderRef) -> bool:
         """A Ready order waits for an event, a date, or the requeue that it has asked for."""
         verdicts, now = self.world.verdicts.get(ref, ()), datetime.now(UTC)

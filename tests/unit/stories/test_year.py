@@ -22,6 +22,14 @@ class KeystoneYear(Year):
     """A user, its application credential, and a service account."""
 
     credential_type = "Password"
+    outlasting = ("one-user", "one-credential")
+
+    async def openbao_stops(self):
+        self.story.backups.sealed = self.story.registered.eso.sealed = "sealed"
+
+    async def next_rotation(self):
+        credential = await self.story.world.live(self.story.part("one", "credential"))
+        return datetime.fromisoformat(credential["status"]["nextRotation"])
 
     async def place(self):
         account = {
@@ -40,8 +48,8 @@ class KeystoneYear(Year):
             for user in ("one-user", "billing"):
                 story.lock_out(user, length.total_seconds())
 
-        async def sealed(_):
-            story.backups.sealed = story.registered.eso.sealed = "sealed"
+        def sealed(_):
+            return self.openbao_stops()
 
         return lockout, lockout, sealed, lambda _: story.keystone_stops(), lambda _: story.gateway_answers("503")
 
@@ -56,6 +64,11 @@ class KeystoneYear(Year):
 
 
 class VhostYear(Year):
+    outlasting = ("one",)
+
+    async def openbao_stops(self):
+        await self.story.openbao_changes("sealed")
+
     async def place(self):
         await self.story.order(self.story.one)
 
@@ -76,6 +89,9 @@ class VhostYear(Year):
 
 class DatabaseYear(Year):
     """It plays the daily fetch of External Secrets, and the end of each lease after two days."""
+
+    async def openbao_stops(self):
+        await self.story.openbao_stops()
 
     async def place(self):
         self.issued = {}
