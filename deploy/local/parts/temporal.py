@@ -21,7 +21,7 @@ def address(stack: Stack) -> str:
     return external("TEMPORAL") or f"127.0.0.1:{stack.ports['temporal']}"
 
 
-def _database(stack: Stack) -> Path:
+def database(stack: Stack) -> Path:
     return stack.folder / "temporal" / "temporal.db"
 
 
@@ -34,18 +34,18 @@ class Temporal(Part):
     async def prepare(self, stack: Stack) -> None:
         if external("TEMPORAL"):
             return
-        if _database(stack).exists() and not tools.link(stack, "temporal").is_symlink():
+        if database(stack).exists() and not tools.link(stack, "temporal").is_symlink():
             # An earlier version of the stack made the database, and it always ran the copy from PyPI.
             await tools.choose(stack, "temporal", tools.fallback("temporal"))
         await tools.choose(stack, "temporal")
-        _database(stack).parent.mkdir(parents=True, exist_ok=True)
+        database(stack).parent.mkdir(parents=True, exist_ok=True)
 
     def process(self, stack: Stack) -> Process | None:
         if external("TEMPORAL"):
             return None
         program = tools.link(stack, "temporal").readlink()
         argv = [str(program), "server", "start-dev", "--ip=127.0.0.1", "--log-level=warn"]
-        argv += [f"--db-filename={_database(stack)}"]
+        argv += [f"--db-filename={database(stack)}"]
         flags = ("--port", "--ui-port", "--http-port", "--metrics-port")
         argv += [f"{flag}={stack.ports[name]}" for flag, name in zip(flags, self.port_names, strict=True)]
         argv += ["--sqlite-pragma=journal_mode=wal", "--sqlite-pragma=synchronous=off"]

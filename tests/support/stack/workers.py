@@ -1,4 +1,4 @@
-"""A second worker, as the chart installs one."""
+"""A second worker, as the chart installs one, and a watcher with other settings."""
 
 from __future__ import annotations
 
@@ -25,3 +25,16 @@ async def second_worker(here: Stack) -> AsyncIterator[None]:
         yield
     finally:
         await processes.end(here, SECOND)
+
+
+@asynccontextmanager
+async def watcher_with(stage, **settings):
+    """Replaces the stack's watcher during the block."""
+    usual = Program("watcher").process(stage.stack)
+    async with stage.without("watcher"):
+        processes.start(stage.stack, "watcher", replace(usual, env={**usual.env, **settings}))
+        try:
+            await until(partial(Program("watcher").ready, stage.stack), bool, 120)
+            yield
+        finally:
+            await processes.end(stage.stack, "watcher")
