@@ -17,8 +17,7 @@ from datetime import datetime
 
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET
-from workflows.api.meta import Condition
-from workflows.api.meta import is_true
+from workflows.api.meta import Condition, is_true
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, decide_declared
 from workflows.delivery import secret

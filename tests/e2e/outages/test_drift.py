@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
-from contextlib import closing
+from contextlib import closing, suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
 import pytest
+from hvac.exceptions import InvalidRequest
 
 from deploy.local import kube
 from deploy.local.parts import mariadb, temporal
@@ -60,9 +61,10 @@ async def test_database_whose_openbao_token_was_revoked_gets_a_new_user(short_pe
     def revoke_tokens_of_external_secrets():
         tokens = ground.bao.auth.token
         for accessor in tokens.list_accessors()["data"]["keys"]:
-            meta = tokens.lookup_accessor(accessor)["data"]["meta"] or {}
-            if (meta.get("service_account_namespace"), meta.get("service_account_name")) == (ground.namespace, ESO):
-                tokens.revoke_accessor(accessor)
+            with suppress(InvalidRequest):  # the token's owner has logged out since the list
+                meta = tokens.lookup_accessor(accessor)["data"]["meta"] or {}
+                if (meta.get("service_account_namespace"), meta.get("service_account_name")) == (ground.namespace, ESO):
+                    tokens.revoke_accessor(accessor)
 
     await asyncio.to_thread(revoke_tokens_of_external_secrets)
     await until(partial(database.logs_in, before), lambda works: not works)

@@ -7,6 +7,7 @@ application credential, or a user and a project in different domains, so those a
 from __future__ import annotations
 
 import json
+from typing import Any
 
 import yaml
 
@@ -31,7 +32,7 @@ def document(entry: clouds.Cloud, cloud: AdminCloud, admin: Admin) -> str:
 def with_auth_url(text: str, cloud_name: str, url: str) -> str:
     """Replaces one cloud's `auth_url` in a `clouds.yaml`, and keeps all other text. Raises NotDone."""
     try:
-        node = yaml.compose(text, yaml.SafeLoader)
+        node: Any = yaml.compose(text, yaml.SafeLoader)
         for key in ("clouds", cloud_name, "auth", "auth_url"):
             node = {name.value: value for name, value in node.value}[key]
     except (yaml.YAMLError, AttributeError, KeyError, TypeError, ValueError):
@@ -40,4 +41,4 @@ def with_auth_url(text: str, cloud_name: str, url: str) -> str:
             f"the ControlPlane's Secret has no clouds.yaml with an auth_url for the cloud {cloud_name!r}. Add"
             " --credential to replace it"
         ) from None
-    return text[: node.start_mark.index] + json.dumps(url) + text[node.end_mark.index :]
+    return f"{text[: node.start_mark.index]}{json.dumps(url)}{text[node.end_mark.index :]}"
