@@ -10,7 +10,7 @@ from functools import partial
 import yaml
 
 from deploy.local import kube
-from tests.support.stack.databases import Database
+from tests.support.stack.databases import Database, Estate
 from tests.support.stack.entries import catalog_entries
 from tests.support.stack.services import Service, account, catalog, decoded
 from tests.support.stack.stage import CP, Placed, Stage, unique, until
@@ -30,8 +30,8 @@ def kinds_and_clusters() -> set[tuple[str, str]]:
 
 
 @asynccontextmanager
-async def unplaced_orders(stage: Stage) -> AsyncIterator[list[Placed]]:
-    """Vhosts are left out if the machine has no broker."""
+async def unplaced_orders(stage: Stage, databases: Estate | None = None) -> AsyncIterator[list[Placed]]:
+    """Vhosts are left out if the machine has no broker. `databases` is another plane for the MariaDBDatabases."""
     async with bus_of(stage) as bus, catalog_entries(stage) as entry:
         name = unique("service")
         rotation = {"target": "serviceAccountPassword", "keystoneService": name, "reMint": True}
@@ -41,16 +41,16 @@ async def unplaced_orders(stage: Stage) -> AsyncIterator[list[Placed]]:
         ]
         for cluster in ("management", "target"):
             orders += Tenant(stage, unique("tenant"), cluster=cluster).orders
-            orders.append(bus.ground.database(unique("database"), cluster=cluster, policy="Delete"))
+            orders.append((databases or bus.ground).database(unique("database"), cluster=cluster, policy="Delete"))
             orders += [entry("public", cluster=cluster), bus.order(cluster=cluster)]
         assert {(order.body["kind"], order.cluster) for order in orders} == kinds_and_clusters()
         yield [order for order in orders if HAS_BROKER or not isinstance(order, Vhost)]
 
 
 @asynccontextmanager
-async def orders_of_every_kind(stage: Stage) -> AsyncIterator[list[Placed]]:
+async def orders_of_every_kind(stage: Stage, databases: Estate | None = None) -> AsyncIterator[list[Placed]]:
     """The orders are Ready within the block, and gone after it."""
-    async with unplaced_orders(stage) as orders:
+    async with unplaced_orders(stage, databases) as orders:
         try:
             await asyncio.gather(*(order.place() for order in orders))
             for order in orders:

@@ -1,17 +1,21 @@
-"""A TCP proxy in front of an API server that can drop traffic without closing connections."""
+"""A TCP proxy in front of a server. It can delay requests, and drop traffic without closing connections."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 
 class Forwarder:
-    """After `swallow`, open connections stay open and carry nothing, and new ones are taken and wait for `heal`."""
+    """After `swallow`, open connections stay open and carry nothing, and new ones are taken and wait for `heal`.
 
-    def __init__(self, host: str, port: int) -> None:
+    delay  the seconds for which it holds back the data that a client sends
+    """
+
+    def __init__(self, host: str, port: int, delay: float = 0.0) -> None:
         self._to = (host, port)
+        self._delay = delay
         self._may_pass = asyncio.Event()
         self._may_pass.set()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -43,10 +47,21 @@ class Forwarder:
         self._kept.append(back)
         if may_pass is not self._may_pass:
             return  # silenced while it was connecting
-        for source, sink in ((reader, back), (out, writer)):
-            task = asyncio.ensure_future(self._pump(source, sink))
+        for pump in (self._pump_delayed(reader, back), self._pump(out, writer)):
+            task = asyncio.ensure_future(pump)
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
+
+    async def _pump_delayed(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
+        """Delays each packet from its arrival, so that a request in several packets is delayed only once."""
+        if not self._delay:
+            await self._pump(source, sink)
+            return
+        loop = asyncio.get_running_loop()
+        with suppress(OSError):
+            while data := await source.read(65536):
+                loop.call_later(self._delay, _write_unless_closed, sink, data)
+        loop.call_later(self._delay, sink.close)
 
     async def _pump(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
         try:
@@ -58,10 +73,15 @@ class Forwarder:
             sink.close()
 
 
+def _write_unless_closed(sink: asyncio.StreamWriter, data: bytes) -> None:
+    if not sink.is_closing():
+        sink.write(data)
+
+
 @asynccontextmanager
-async def forwarding(host: str, port: int) -> AsyncIterator[Forwarder]:
-    forwarder = Forwarder(host, port)
-    server = await asyncio.start_server(forwarder.take, "127.0.0.1", 0)
+async def forwarding(host: str, port: int, *, listen_on: int = 0, delay: float = 0.0) -> AsyncIterator[Forwarder]:
+    forwarder = Forwarder(host, port, delay)
+    server = await asyncio.start_server(forwarder.take, "127.0.0.1", listen_on)
     forwarder.port = server.sockets[0].getsockname()[1]
     try:
         yield forwarder
