@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import traceback
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from temporalio import activity
@@ -80,7 +81,7 @@ class Enforcer:
         planes = await self._planes(lockout)
         if not planes:
             return decide.without_plane(lockout, report, datetime.now(UTC))
-        tenant = await self._tenant(lockout, planes)
+        tenant = replace(await self._tenant(lockout, planes), read_at=datetime.now(UTC))
         if report.phase is LockoutPhase.RESTORING:
             if lockout.projects:  # the next lockout may reuse this Lease, and may leave the projects alone
                 await self._annotate(lockout, {PROJECTS: ""})

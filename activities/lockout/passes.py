@@ -28,7 +28,7 @@ from activities.step.context import StepContext
 from activities.step.runner import StepRunner
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, ControlPlane
 from workflows.api.kinds import LEASE, Kind
-from workflows.api.lockout import Access, Lockout
+from workflows.api.lockout import Access, Lockout, LockoutPhase
 from workflows.api.meta import find
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.steps import Cutoff, cutoffs_for
@@ -39,6 +39,7 @@ from workflows.reconcile.payloads import OrderSeen, StepInput
 _log = logging.getLogger(__name__)
 
 _AT_A_TIME = 8
+_EXTENDED_BELOW_SECONDS = 10.0
 
 
 class Passes:
@@ -119,15 +120,32 @@ class _BesideThePlane(StepContext):
 
 
 class _LockoutGuard(WriteGuard):
-    """Permits writes while the lockout's Lease has the same request. The usual guard checks an order instead."""
+    """Permits writes while the lockout's Lease has the same request. The usual guard checks an order instead.
+
+    A pass has minutes, unlike a step. So the guard reads the Lease again and extends its deadline while a slow cutoff
+    is working. A deadline that has passed is never extended, because the worker may have been suspended.
+    """
+
+    extends_deadline = True
 
     def __init__(self, management: Cluster, lockout: Lockout) -> None:
         ref = OrderRef(kind=LEASE.kind, cluster="", namespace=lockout.plane_namespace, name=lockout.name)
         super().__init__(management, LEASE, ref, lockout.uid, deleting=False, begun=time.monotonic())
         self._lockout = lockout
 
+    async def check(self) -> None:
+        if 0 < self.left < _EXTENDED_BELOW_SECONDS:
+            self._begun = time.monotonic()
+            self._verified = False
+            activity.heartbeat()
+        await super().check()
+
     async def _verify(self) -> None:
         lease = await self._home.reads.after(self._begun, LEASE, self._ref.namespace, self._ref.name)
         current = Lockout.of(lease) if lease else None
         if current is None or current.uid != self._lockout.uid or current.undo != self._lockout.undo:
             raise Moved(f"the request on Lease {self._ref.key} has changed")
+        if current.phase in (LockoutPhase.RESTORING, LockoutPhase.RESTORED):
+            raise Moved(
+                f"another pass has finished the undo on Lease {self._ref.key}"
+            )  # the orders have new credentials

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from activities.clients.kube.cluster import Cluster, Object
 from activities.projection.errors import Moved, StepExpired
@@ -46,6 +46,9 @@ class WriteGuard:
     restoring  the order is served although it is paused, as after `revoke --undo`
     revokes    the request of `rotate --now` that the step serves, if any
     """
+
+    extends_deadline: ClassVar[bool] = False
+    """True for a guard whose `check` moves the deadline while the step is working."""
 
     def __init__(
         self,

@@ -137,10 +137,15 @@ class TenantOrder:
 
 @dataclass(frozen=True)
 class Tenant:
-    """The namespace's orders that name one of the planes. `unread` is the error if its cluster could not be read."""
+    """The namespace's orders that name one of the planes.
+
+    unread   the error if its cluster could not be read
+    read_at  when they were read, if that may have been long before the decision
+    """
 
     orders: tuple[TenantOrder, ...] = ()
     unread: str = ""
+    read_at: datetime | None = None
 
 
 def begun(lockout: Lockout, now: datetime) -> Report:
@@ -248,7 +253,8 @@ def _not_yet_stopped(tenant: Tenant, report: Report, now: datetime) -> list[Acce
     Frozen orders are left out, because they run no steps. Once the phase has lasted `REFUSED_SECONDS`, the entries
     are no longer pending.
     """
-    is_late = _age(report, now) > REFUSED_SECONDS
+    # The duration of a slow pass does not count, because the orders were read before it.
+    is_late = _age(report, tenant.read_at or now) > REFUSED_SECONDS
     if tenant.unread:
         # No step begins to write unless it has read its order, so the wait is enough.
         entry = _of_cluster(f"their status may not show the lockout: {tenant.unread}")
