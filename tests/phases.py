@@ -176,7 +176,7 @@ PROVE = (
         "outages",
         (
             "e2e/tools/test_audit.py",
-            *_files("e2e/outages", "replicated_mariadb", "broker_tls", "audit", "keystone_rules"),
+            *_files("e2e/outages", "slow_requests", "replicated_mariadb", "broker_tls", "audit", "keystone_rules"),
             "e2e/outages",
             "e2e/stack",
             "e2e",

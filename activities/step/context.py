@@ -16,6 +16,7 @@ from activities.projection.projection import Projection
 from activities.projection.reader import Elsewhere, Reader
 from activities.projection.waking import Retries, Waker
 from activities.projection.writes import Fill
+from activities.step.journal import Journal
 from activities.step.options import Options
 from activities.step.screen import Screen
 from workflows.api.controlplane import ControlPlane
@@ -59,6 +60,7 @@ class StepContext:
     retries: Retries = field(default_factory=Retries)
     screen: Screen | None = None
     _responses: dict[tuple[Cluster, Key], Object | None] = field(default_factory=dict, repr=False)
+    _journals: dict[str, Journal] = field(default_factory=dict, repr=False)
 
     @classmethod
     def of(cls, ctx: StepContext) -> Self:
@@ -112,6 +114,17 @@ class StepContext:
     def forget_reads(self) -> None:
         """Makes `read_once` read every object again."""
         self._responses.clear()
+
+    async def read_journal(self, name: str, purpose: str) -> Journal:
+        """Returns the journal on the Lease with this name. The stages of a removal share it. It needs a write guard."""
+        assert self.guard is not None
+        if name not in self._journals:
+            meta = {"name": name, "namespace": self.inputs.order.plane_namespace, "labels": dict(self.marks.labels)}
+            lease = {"metadata": meta, "spec": {"holderIdentity": self.inputs.ref.workflow_id}}
+            journal = Journal(self.management, self.guard, lease, f"{purpose} of {self.inputs.order.uid}")
+            await journal.load()
+            self._journals[name] = journal
+        return self._journals[name]
 
     def note_skipped_write(self) -> None:
         """Makes a read-only check report that a reconciliation is due, for a write that no decision lists."""

@@ -30,8 +30,12 @@ def with_status(**fields: Any) -> Iterator[None]:
 
 def another_attempt(error: ClusterError) -> bool:
     """True if Temporal will retry the activity: the error is transient, and attempts remain."""
+    return error.transient and not is_last_attempt()
+
+
+def is_last_attempt() -> bool:
     info = activity.info()
-    return error.transient and info.attempt < (info.retry_policy or RETRY).maximum_attempts
+    return info.attempt >= (info.retry_policy or RETRY).maximum_attempts
 
 
 @contextmanager

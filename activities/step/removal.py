@@ -13,6 +13,7 @@ import logging
 from collections.abc import Sequence
 
 from activities.projection import claims
+from activities.projection.errors import StepExpired
 from activities.step import references
 from activities.step.context import StepContext
 from activities.step.errors import holding_nothing
@@ -22,7 +23,7 @@ from workflows.declaration.kind import Registry
 from workflows.declaration.steps import RELEASE_CLAIMS, Delete, Stage
 from workflows.reconcile import gates
 from workflows.reconcile.concurrency import side_by_side
-from workflows.reconcile.conditions import false_types
+from workflows.reconcile.conditions import READY, false_types, is_reported_true
 from workflows.reconcile.observed import Key
 from workflows.reconcile.payloads import Remains
 from workflows.reconcile.verdict import DELETING, Verdict, not_ready
@@ -41,7 +42,13 @@ async def remove(ctx: StepContext, registry: Registry, functions: Functions) -> 
     if ctx.plane_is_gone:
         await _try_each(ctx, ctx.kind.removal.stages, functions)
         return Remains()
-    return await _run_in_order(ctx, ctx.kind.removal.stages, functions)
+    try:
+        return await _run_in_order(ctx, ctx.kind.removal.stages, functions)
+    except StepExpired:
+        if not is_reported_true(ctx.inputs.order.status, READY):
+            raise
+        # Temporal's retries write no status, so the order would stay Ready while its credential is being revoked.
+        return Remains(left=("its slow requests to finish",))
 
 
 async def _run_in_order(ctx: StepContext, stages: Sequence[Delete | Stage], functions: Functions) -> Remains:

@@ -79,6 +79,11 @@ class Loop(asyncio.SelectorEventLoop):
         return future
 
 
+def block(seconds: float) -> None:
+    """Advances the virtual clock, as a blocking call of this length would."""
+    time.monotonic.__self__.seconds += seconds
+
+
 def virtual(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
     """Runs an async test on the virtual clock. Every jitter has its largest value, so that times are exact.
 

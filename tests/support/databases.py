@@ -153,11 +153,12 @@ class Ordering:
         )  # fmt: skip
         return StepInput(ref=ref, order=order, plane=plane.plane)
 
-    async def taken_down(self, ref: OrderRef) -> None:
+    async def taken_down(self, ref: OrderRef, seconds: float = 60) -> None:
         """Runs the teardown until the order is gone, with mariadb-operator running."""
-        async with self.neighbours(external=False), asyncio.timeout(60):
+        async with self.neighbours(external=False), asyncio.timeout(seconds):
             while await self.find(ref) is not None:
-                await self.world.torn_down(ref)
+                if (await self.world.torn_down(ref)).retried:
+                    await asyncio.sleep(10)  # the workflow's pause
 
     # -- other controllers ----------------------------------------------------------------------------------------
 

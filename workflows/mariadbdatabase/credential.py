@@ -41,6 +41,12 @@ nothing while it is down.
 REFRESH_PAUSE = timedelta(minutes=10)
 """The least time between two fetches for the annotation `REFRESH`. Each makes an SQL user that lasts for two days."""
 
+LOSS_REPORTED = timedelta(days=7)
+"""How long the condition reports that the schema was dropped. The daily refresh then removes the remark."""
+
+_REVOCATION_PAUSE = 0.5
+"""The seconds between reporting a revocation and starting it."""
+
 _LONGEST_NAME = 62
 """External Secrets puts the ExternalSecret's name into that of its field manager, which has at most 128 bytes."""
 
@@ -52,11 +58,13 @@ class ServerReport:
     dropped_user      the fingerprint of the delivered user, if it has lost its access
     lost_key          the order's key, if the schema no longer has it as its comment
     connections_left  a remark, if a revocation could not close all connections
+    lost_at           when the schema was last found dropped, in this step or an earlier one
     """
 
     dropped_user: str = ""
     lost_key: str = ""
     connections_left: str = ""
+    lost_at: datetime | None = None
 
 
 NOTHING_REPORTED = ServerReport()
@@ -82,6 +90,8 @@ def decide_credential(order: DatabaseOrder, seen: Seen, report: ServerReport = N
     postponed_to = _refresh_postponed_to(order, seen)
     if postponed_to is not None:
         message += f" The annotation {REFRESH} was used recently, and is served again at {rfc3339(postponed_to)}."
+    if report.lost_at is not None and seen.now < report.lost_at + LOSS_REPORTED:
+        message += f" {_describe_loss(report.lost_at)}"
     if report.lost_key:
         message += f" {_describe_lost_mark(order, report.lost_key)}"
     if revoked_up_to and revoked_up_to == _recorded(order, seen, CONNECTIONS_LEFT):
@@ -116,6 +126,13 @@ def must_revoke(order: DatabaseOrder, seen: Seen) -> bool:
     The record prevents a second revocation, which would end the new credential too.
     """
     return bool(order.revokes) and order.revokes != _recorded(order, seen, REVOKED_UP_TO)
+
+
+def revocation_due() -> Decision:
+    """Sets `DatabaseReady` to False before a revocation, and has the order reconciled again at once."""
+    message = "All credentials are being revoked, as `rotate --now` has requested. A new one is fetched afterwards."
+    verdict = not_ready(reasons.DATABASE_READY, reasons.WAITING_FOR_CREDENTIALS, message, _REVOCATION_PAUSE)
+    return Decision(verdict=verdict)
 
 
 def has_fetched(order: DatabaseOrder, seen: Seen) -> bool:
@@ -224,6 +241,13 @@ def _check_access(order: DatabaseOrder, seen: Seen, dropped_user: str) -> Decisi
         request = annotate(body, REVOKED, user)
         return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), writes=(request,), linger=True)
     return None
+
+
+def _describe_loss(lost_at: datetime) -> str:
+    return (
+        f"The schema had been dropped, and was created again without its data at {rfc3339(lost_at)}. That happens after"
+        " a DROP DATABASE, or when its Database object is deleted manually. Restore the data from a backup."
+    )
 
 
 def _describe_lost_mark(order: DatabaseOrder, key: str) -> str:

@@ -43,6 +43,9 @@ SCHEMA_KEY = "c5c3.io/schema-key"
 The key is the uid of the first order that had the schema. Claims of earlier releases are valid without the label.
 """
 
+SCHEMA_LOST = "c5c3.io/schema-lost"
+"""Annotation of a schema's claim: `<uid of the order>/<time>` at which the order found the schema dropped."""
+
 SCHEMA_HASH = "c5c3.io/schema-hash"
 """Label of a Database: a digest of its schema's name, because the API server cannot select by `spec.name`."""
 
@@ -133,6 +136,11 @@ def database_name(order: OrderRef) -> str:
 def unrevoked_name(order: OrderRef) -> str:
     """Returns the name of the Lease that records that the users of a deleted order have not been revoked."""
     return f"{prefix(order)}unrevoked"
+
+
+def journal_name(order: OrderRef) -> str:
+    """Returns the name of the Lease that records the progress of a slow creation, revocation or deletion."""
+    return f"{prefix(order)}journal"
 
 
 def role_name(order: OrderRef, plane_namespace: str) -> str:

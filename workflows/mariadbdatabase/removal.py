@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from enum import Enum
 
 from workflows.api.child import Child
@@ -30,6 +30,7 @@ from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.times import rfc3339
 
 FETCHES = Children(EXTERNAL_SECRET, controller=EXTERNAL_SECRETS)
 GENERATORS = Children(VAULT_DYNAMIC_SECRET, controller=EXTERNAL_SECRETS)
@@ -38,6 +39,9 @@ CHILDREN = (FETCHES, GENERATORS, DATABASES, DELIVERED_SECRET)
 
 CERTIFICATE_WAIT = timedelta(minutes=5)
 """How long a removal waits for the Secret of the client certificate, which is missing for seconds at each renewal."""
+
+SERVER_WAIT = timedelta(minutes=10)
+"""How long a removal keeps asking a server that has not confirmed. Lag and restarts usually pass within minutes."""
 
 
 class Fate(Enum):
@@ -61,11 +65,13 @@ class SchemaClaim(Model):
     holder    the order's workflow id, which a re-created order of the same name has too
     key       the schema's comment on the server: the uid of the order that made the claim. Older claims have none
     retained  a deleted order has left it behind on purpose
+    lost_at   when the order that reads the claim found the schema dropped
     """
 
     holder: str
     key: str = ""
     retained: bool = False
+    lost_at: datetime | None = None
 
 
 def decide_fate(ref: OrderRef, order: OrderSeen, claim: SchemaClaim | None) -> Fate:
@@ -160,6 +166,14 @@ def describe_missing_certificate(plane_namespace: str) -> str:
 
 def describe_unleased(schema_name: str, delivered: bytes) -> str:
     return f"SQL users for which OpenBao has no lease to be locked. {users.describe_lock(schema_name, delivered)}"
+
+
+def describe_awaited(pods: Sequence[str], end: datetime) -> str:
+    return (
+        f"{', '.join(pods)} to confirm that the revoked users are gone and their connections are closed. A server"
+        " cannot confirm while it is down or its replication lags, for example during a backup. The deletion continues"
+        f" at {rfc3339(end)}, and connections to an unconfirmed server may then stay open"
+    )
 
 
 def describe_unchecked(schema_name: str) -> str:

@@ -74,6 +74,12 @@ def present(schema: str, key: str, keystone_namespace: str) -> Role:
     return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({marked})"))
 
 
+def existing(schema: str, keystone_namespace: str) -> Role:
+    """Returns the role that fails with `TAKEN` if no schema has the name. It changes nothing."""
+    named = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}'"
+    return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({named})"))
+
+
 def clearing(schema: str, keystone_namespace: str) -> Role:
     """Returns the role that drops the schema if mariadb-operator has recreated it and it is still empty.
 

@@ -20,6 +20,11 @@ class Fault(Enum):
     REFUSED = "where OpenBao's user may not close connections"
     LAGS = "where the logins still work until the replication has caught up"
 
+    @property
+    def may_pass(self) -> bool:
+        """True if the fault usually passes without an administrator, so that a deletion waits for it."""
+        return self in (Fault.UNANSWERED, Fault.LAGS)
+
 
 def describe_unconfirmed(faults: Mapping[Server, Fault]) -> str:
     """Returns the remark that names these servers. It is empty without faults."""
@@ -30,6 +35,6 @@ def describe_unconfirmed(faults: Mapping[Server, Fault]) -> str:
     if not places:
         return ""
     return (
-        f"{MAY_STAY_OPEN} {', and '.join(places)}. Once that is mended, the next `rotate --now`, `revoke` or deletion"
-        " closes them. Until then, only the database's administrator can (SHOW PROCESSLIST, KILL)."
+        f"{MAY_STAY_OPEN} {', and '.join(places)}. Once that is fixed, repeat `rotate --now` or `revoke` to close them."
+        " Until then, only the database's administrator can (SHOW PROCESSLIST, KILL)."
     )

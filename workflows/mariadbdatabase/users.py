@@ -29,6 +29,7 @@ _GRANT = re.compile(r"GRANT ALL PRIVILEGES ON `((?:[A-Za-z0-9]|\\?_)+)`")
 _ISSUED = "v-%-order.%"
 """Matches the user names that OpenBao's default template gives to the roles of orders."""
 _UNLOCKED = "SELECT User FROM mysql.global_priv WHERE JSON_CONTAINS(Priv, 'true', '$.account_locked') IS NOT TRUE"
+_GRANT_TABLES = ("db", "tables_priv", "columns_priv", "procs_priv")
 
 # MariaDB's error numbers
 _NO_SUCH_CONNECTION = 1094
@@ -157,6 +158,26 @@ def _as_stored(schema: str) -> str:
 
 
 # -- connections, and locked users -------------------------------------------------------------------------------------
+
+
+def locking(schema: str, keystone_namespace: str) -> Role:
+    """Returns the role that locks the schema's issued users, including those for which OpenBao has no lease.
+
+    It skips a user with privileges outside the schema. Someone else has granted those, and may depend on that user.
+    """
+    elsewhere = [
+        f"SELECT User FROM mysql.{table} WHERE REPLACE(Db, CHAR(92), '')<>{_as_stored(schema)}"
+        for table in _GRANT_TABLES
+    ]
+    elsewhere.append("SELECT User FROM mysql.global_priv WHERE JSON_VALUE(Priv, '$.access')<>0")
+    elsewhere.append("SELECT User FROM mysql.roles_mapping")
+    is_confined = " AND ".join(f"User NOT IN ({query})" for query in elsewhere)
+    lock = block(f"""
+        FOR u IN (SELECT User, Host FROM mysql.global_priv WHERE User IN ({select_logins(schema)}) AND {is_confined}) DO
+            EXECUTE IMMEDIATE CONCAT('ALTER USER IF EXISTS ', QUOTE(u.User), '@', QUOTE(u.Host), ' ACCOUNT LOCK');
+        END FOR;
+    """)
+    return statement_role(keystone_namespace, lock)
 
 
 def closing(users: Users, *, drop_locked: bool = False) -> Role:

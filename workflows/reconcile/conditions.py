@@ -45,6 +45,11 @@ def first_cause(live: Mapping[str, Any], types: Sequence[str], verdicts: Sequenc
     return ""
 
 
+def is_reported_true(status: Mapping[str, Any], type_: str) -> bool:
+    """True if this condition is True in the status, at any generation."""
+    return any(each.get("type") == type_ and each.get("status") == "True" for each in status.get("conditions") or ())
+
+
 def false_types(live: Mapping[str, Any], types: Sequence[str]) -> list[str]:
     """Returns those of the types whose condition is False in the live status."""
     unmet = {condition.get("type") for condition in live.get("conditions") or () if condition.get("status") == "False"}

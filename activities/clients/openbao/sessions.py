@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
@@ -38,11 +39,19 @@ class OpenBao:
         self._pool = ThreadPoolExecutor(_THREADS, thread_name_prefix="openbao")
 
     @asynccontextmanager
-    async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Session]:
-        """Opens a logged-in session. `pair` is a TLS Secret's data, and `until` the monotonic deadline of requests."""
+    async def session(
+        self, bao: Bao, pair: Mapping[str, bytes], until: float, seconds: float | None = None
+    ) -> AsyncIterator[Session]:
+        """Opens a logged-in session.
+
+        pair     the data of a TLS Secret
+        until    the monotonic deadline of all requests
+        seconds  a shorter time limit for each request
+        """
+        limit = min(seconds or self._seconds, self._seconds)
         busy = OpenBaoError(f"OpenBao gave no answer in time, and other orders already wait for it ({bao.server})")
         async with slots.using(bao.server, busy):
-            opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until))
+            opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until, limit))
             try:
                 connection = await asyncio.shield(opening)
             except asyncio.CancelledError:
@@ -53,7 +62,7 @@ class OpenBao:
             finally:
                 await asyncio.shield(_in_thread(self._pool, connection.close))
 
-    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> OpenBaoConnection:
+    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
         # hvac is slow to import.
         from activities.clients.openbao.connection import OpenBaoConnection, tls
 
@@ -65,7 +74,7 @@ class OpenBao:
             if isinstance(error, FileNotFoundError):
                 text += ". Outside a pod, set C5C3_SERVICE_ACCOUNT_TOKEN_FILE to a token of the product's account"
             raise OpenBaoError(text, transient=False) from None
-        connection = OpenBaoConnection(bao, tls(pair), jwt, self._seconds, until)
+        connection = OpenBaoConnection(bao, tls(pair), jwt, seconds, until)
         try:
             connection.login(bao.mount)
         except BaseException:
@@ -116,8 +125,14 @@ class Session:
         await self._run(lambda: self._connection.ask("DELETE", _role(name), absent=True))
 
     async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
-        """Runs SQL on the MariaDB through a temporary role. Returns False if a statement fails with `TAKEN`."""
+        """Runs SQL on the MariaDB through a temporary role. Returns False if a statement fails with `TAKEN`.
+
+        seconds  the time limit for the MariaDB, to which OpenBao's own latency is added
+        """
+        begun = time.monotonic()
         await self.write_role(name, role)
+        if seconds is not None:
+            seconds += time.monotonic() - begun
         try:
             await self._run(lambda: self._connection.ask("GET", creds_path(name), seconds=seconds))
         except OpenBaoError as error:

@@ -5,19 +5,23 @@ from __future__ import annotations
 import logging
 import time
 from base64 import b64decode
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
+from typing import Self, TypeVar
 
 from activities.clients.errors import ClusterError, NotServed, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Unregistered
+from activities.clients.openbao.sessions import Session
 from activities.clients.openbao.stores import OtherProvider, bao_of, stored_bao
 from activities.delivery.stores import store_fault
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
+from activities.step.errors import is_last_attempt
+from activities.step.journal import Journal
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, LEASE, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, Bao, Vault
@@ -27,6 +31,7 @@ from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.removal import SchemaClaim
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.payloads import START_TO_CLOSE, STEP_DEADLINE
+from workflows.reconcile.times import parsed
 from workflows.reconcile.verdict import WAIT_SECONDS, not_ready
 
 _log = logging.getLogger(__name__)
@@ -35,6 +40,16 @@ _REQUEST_SECONDS = (START_TO_CLOSE - STEP_DEADLINE).total_seconds()
 """Time left for a request that begins just before the step's deadline."""
 _MARGIN_SECONDS = 4.0
 """Requests end this long before Temporal's timeout, so that the step can report which backend did not respond."""
+SECONDS_WITHOUT_PLANE = 5.0
+"""The time limit of a request to OpenBao if the plane is gone. It leaves time for the deletes."""
+_LOCKOUT_REQUEST_SECONDS = 20.0
+_LOCKOUT_SESSION_SECONDS = 240.0
+"""A lockout has no fixed deadline, but its session must end before OpenBao's token expires."""
+
+MARIADB_NAME = "name of the MariaDB"
+"""The journal's entry that locates the schema once both the plane and the Database are gone."""
+
+Result = TypeVar("Result")
 
 _YOUNGEST_REISSUED = timedelta(minutes=10)
 """Minimum age of a client certificate before it is reissued. Orders share it, so one reissue is enough."""
@@ -45,9 +60,30 @@ _DEFAULT_STORE = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 
 @dataclass(frozen=True)
 class DatabaseContext(StepContext):
-    """A step context with accessors for a MariaDBDatabase. `bao` is OpenBao's address, once the step has read it."""
+    """A step context with accessors for a MariaDBDatabase.
+
+    bao      OpenBao's address, once the step has read it
+    journal  set by `resuming`, for work that may need several attempts
+    """
 
     bao: Bao = field(default_factory=Bao)
+    journal: Journal | None = None
+
+    async def resuming(self, purpose: str) -> Self:
+        """Returns the context with the journal of this work."""
+        return replace(self, journal=await self.read_journal(manifests.journal_name(self.inputs.ref), purpose))
+
+    async def once(self, name: str, operation: Callable[[], Awaitable[Result]]) -> Result:
+        """Checks the write guard and runs the operation. With a journal, it does so only once across attempts."""
+        if self.journal is not None:
+            return await self.journal.once(name, operation)
+        assert self.guard is not None
+        await self.guard.check()
+        return await operation()
+
+    async def discard_journal(self) -> None:
+        if self.journal is not None:
+            await self.journal.discard()
 
     @cached_property
     def spec(self) -> MariaDBDatabaseSpec:
@@ -170,7 +206,12 @@ async def mariadb_name(ctx: DatabaseContext) -> str:
         listed = await ctx.management.list(DATABASE, ctx.inputs.order.plane_namespace, name=name)
         for database in listed["items"]:
             return str(database["spec"]["mariaDbRef"].get("name", ""))
-    return ""
+    return recorded_mariadb_name(ctx)
+
+
+def recorded_mariadb_name(ctx: DatabaseContext) -> str:
+    """Returns the MariaDB's name if an earlier attempt has deleted the Database of an order without a plane."""
+    return str(ctx.journal.result(MARIADB_NAME) or "") if ctx.journal else ""
 
 
 async def read_client(ctx: DatabaseContext) -> dict[str, bytes]:
@@ -183,16 +224,19 @@ def is_issued(client: dict[str, bytes]) -> bool:
     return all(client.get(key) for key in CLIENT_KEYS)
 
 
-async def read_claim(ctx: DatabaseContext, name: str) -> SchemaClaim | None:
-    """Reads the Lease that claims a schema. It may belong to another order."""
-    lease = await ctx.management.get(LEASE, ctx.inputs.order.plane_namespace, name)
+async def read_claim(ctx: DatabaseContext, name: str, *, cached: bool = False) -> SchemaClaim | None:
+    """Reads the Lease that claims a schema. It may belong to another order. `cached` reads it with `read_once`."""
+    place = (LEASE, ctx.inputs.order.plane_namespace, name)
+    lease = await (ctx.read_once(ctx.management, *place) if cached else ctx.management.get(*place))
     if lease is None:
         return None
     labels = lease["metadata"].get("labels") or {}
+    loser, _, lost_at = (lease["metadata"].get("annotations") or {}).get(manifests.SCHEMA_LOST, "").partition("/")
     return SchemaClaim(
         holder=lease["spec"].get("holderIdentity") or "",
         key=labels.get(manifests.SCHEMA_KEY, ""),
         retained=labels.keys().isdisjoint(ctx.marks.labels),
+        lost_at=parsed(lost_at) if loser == ctx.inputs.order.uid else None,
     )
 
 
@@ -202,10 +246,18 @@ def decoded(secret: Object | None) -> dict[str, bytes]:
     return {key: b64decode(value) for key, value in (data or {}).items()}
 
 
-def request_deadline(guard: WriteGuard | None, at_most: float = 60.0) -> float:
-    """Returns the `time.monotonic()` at which the step's requests must end, so that it can still report a timeout."""
-    left = guard.left if guard is not None else STEP_DEADLINE.total_seconds()
-    return time.monotonic() + min(max(left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS, at_most)
+def open_session(ctx: DatabaseContext, bao: Bao, client: dict[str, bytes]) -> AbstractAsyncContextManager[Session]:
+    """Logs in to OpenBao. The session's requests end early enough for the step to report a timeout."""
+    now = time.monotonic()
+    if ctx.guard is not None and ctx.guard.extends_deadline:
+        return ctx.openbao.session(bao, client, now + _LOCKOUT_SESSION_SECONDS, _LOCKOUT_REQUEST_SECONDS)
+    left = ctx.guard.left if ctx.guard is not None else STEP_DEADLINE.total_seconds()
+    until = now + max(left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS
+    if not ctx.plane_is_gone:
+        return ctx.openbao.session(bao, client, until)
+    if is_last_attempt():
+        until = now + SECONDS_WITHOUT_PLANE  # without the plane, not even a slow OpenBao may block the deletion
+    return ctx.openbao.session(bao, client, until, SECONDS_WITHOUT_PLANE)
 
 
 def cluster_unavailable(condition: str, plane: ControlPlane, error: Exception) -> Decision:

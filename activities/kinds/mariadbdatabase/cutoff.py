@@ -12,8 +12,8 @@ from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     find_openbao,
     keystone_cluster,
+    open_session,
     read_client,
-    request_deadline,
 )
 from activities.kinds.mariadbdatabase.revocation import End, confirm_end, confirm_servers, own_users, remove_role
 from activities.kinds.mariadbdatabase.servers import Servers
@@ -49,7 +49,6 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
 
 
 async def _drop_users(ctx: DatabaseContext) -> Progress:
-    assert ctx.guard is not None
     namespace = ctx.plane.namespace
     record = await unrevoked.read(ctx)
     async with ctx.projection_over({}, may_lack=(EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)) as projection:
@@ -60,15 +59,14 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
         bao = await find_openbao(ctx)
         if bao is None:
             return _without_openbao(namespace, record, has_children=has_children)
-        is_role_removed = await remove_role(ctx, bao, ctx.guard)
+        is_role_removed = await remove_role(ctx, bao)
         if not is_role_removed:
             return _without_openbao(namespace, record, has_children=has_children)
 
         schema_name = record.schema_name if record else await _declared_schema(ctx)
         own = await own_users(ctx, schema_name, ctx.plane.keystone_namespace)
         servers = await Servers.read(ctx)
-        async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(ctx.guard)) as session:
-            await ctx.guard.check()
+        async with open_session(ctx, bao, await read_client(ctx)) as session:
             end = await confirm_end(ctx, session, own)
             if end is End.LOGINS_LEFT:
                 remedy = users.describe_lock(own.schema, own.delivered)
@@ -77,7 +75,7 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
         if not could_fetch:
             return done(_WHAT, remark)
         removing = await projection.drive(lambda seen: decide_removal((removal.FETCHES,), ctx.marks, ctx.plane, seen))
-    await remove_role(ctx, bao, ctx.guard)  # a fetch that was under way may have ended only now
+    await remove_role(ctx, bao)  # a fetch that was under way may have ended only now
     return of_removal(_WHAT, removing, remark)
 
 

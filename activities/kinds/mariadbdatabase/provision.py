@@ -11,26 +11,27 @@ import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Unregistered
 from activities.clients.openbao.sessions import Session
 from activities.clients.openbao.stores import bao_of
+from activities.kinds.mariadbdatabase import checks
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     cluster_unavailable,
     decoded,
     is_issued,
     naming_missing_store,
+    open_session,
     read_claim,
     reissuing_untrusted_certificate,
-    request_deadline,
 )
 from activities.kinds.mariadbdatabase.delivery import deliver_database
-from activities.kinds.mariadbdatabase.revocation import End, confirm_end, confirm_servers, own_users, try_closing
+from activities.kinds.mariadbdatabase.revocation import End, close_and_revoke, confirm_end, confirm_servers, own_users
 from activities.kinds.mariadbdatabase.servers import Servers
-from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.errors import with_status
@@ -42,13 +43,11 @@ from workflows.delivery.database_engine import Role
 from workflows.mariadbdatabase import credential, kind, manifests, provision, reasons, removal, schema, users
 from workflows.mariadbdatabase.credential import ServerReport
 from workflows.mariadbdatabase.manifests import SCHEMA_HASH
+from workflows.reconcile.conditions import is_reported_true
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Key, Seen, fingerprint
+from workflows.reconcile.observed import Key, Seen
 
 _log = logging.getLogger(__name__)
-
-_CHECK_SECONDS = 1.5
-"""Time limit for looking up a user or a schema. A MariaDB that hangs must not make OpenBao count as slow."""
 
 _TIME_RESOLUTION = 1.0
 """The pause before a requested fetch. The time of a fetch identifies its credential, and has whole seconds."""
@@ -103,22 +102,35 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     if not prerequisites.verdict.status:
         return prerequisites
 
-    report = ServerReport()
-    if ctx.guard is not None or ctx.inputs.order.was_ready:
-        async with _session(ctx, inputs.client) as session:
-            stored_role = await session.read_role(order.role_name)
-            if refusal := await _claim_schema(ctx, projection.seen, session, has_role=stored_role is not None):
-                return refusal
-            if unwritten := await _write_role(ctx, session, stored_role):
-                return unwritten
-            report = await _ask_server(ctx, projection.seen, session, inputs.user)
-            if credential.must_revoke(order, projection.seen) and ctx.guard is not None:
-                remark = await _revoke_all(ctx, ctx.guard, session)
-                # The record of the revocation requests the next user, so a dropped user needs no request of its own.
-                report = replace(report, dropped_user="", connections_left=remark)
-    elif ctx.inputs.order.status.get("roleName") != order.role_name:
-        return _role_is_due(ctx)  # the poll of a waiting order relies on the status, or it would log in every time
-    return await _fetch(ctx, projection, report)
+    must_revoke = credential.must_revoke(order, projection.seen) and not ctx.inputs.order.paused
+    if must_revoke and (ctx.guard is None or is_reported_true(ctx.inputs.order.status, reasons.DATABASE_READY)):
+        # The status is written only after the step, so it has to report this before the password stops working.
+        ctx.note_skipped_write()
+        return credential.revocation_due()
+    if ctx.guard is None and not ctx.inputs.order.was_ready:
+        # The poll of a waiting order relies on the status, or it would log in every time.
+        if ctx.inputs.order.status.get("roleName") != order.role_name:
+            return _role_is_due(ctx)
+        return await _fetch(ctx, projection, ServerReport())
+
+    if must_revoke:
+        ctx = await ctx.resuming(f"revocation up to {order.revokes}")
+    elif ctx.guard is not None and order.new and (await Servers.read(ctx)).are_several:
+        ctx = await ctx.resuming("creation")
+    async with _session(ctx, inputs.client) as session:
+        stored_role = await session.read_role(order.role_name)
+        if refusal := await _claim_schema(ctx, projection.seen, session, has_role=stored_role is not None):
+            await ctx.discard_journal()
+            return refusal
+        if unwritten := await _write_role(ctx, session, stored_role):
+            return unwritten
+        if must_revoke:
+            report = ServerReport(connections_left=await ctx.once("revoke all", partial(_revoke_all, ctx, session)))
+        else:
+            report = await checks.ask_server(ctx, projection.seen, session, inputs.user)
+    decision = await _fetch(ctx, projection, replace(report, lost_at=await checks.schema_lost_at(ctx)))
+    await ctx.discard_journal()
+    return decision
 
 
 async def _fetch(ctx: DatabaseContext, projection: Projection, report: ServerReport) -> Decision:
@@ -200,7 +212,7 @@ async def _session(ctx: DatabaseContext, client: dict[str, bytes]) -> AsyncItera
     async with (
         naming_missing_store(ctx),
         reissuing_untrusted_certificate(ctx),
-        ctx.openbao.session(ctx.bao, client, request_deadline(ctx.guard)) as session,
+        open_session(ctx, ctx.bao, client) as session,
     ):
         yield session
 
@@ -223,6 +235,9 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session, *, h
         return provision.name_taken(order)
     if was_served:
         return None
+    if claim is not None and not has_database:
+        # mariadb-operator drops the schema when a Database with the policy Delete is deleted manually.
+        await checks.record_loss_if_missing(ctx, ctx.guard, session)
     if claim is not None:
         key = claim.key
     elif order.new and not has_database:
@@ -236,7 +251,6 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session, *, h
     namespace = ctx.plane.keystone_namespace
     if order.new:
         servers = await Servers.read(ctx)
-        await ctx.guard.check()
         await servers.close_leftovers(session, order.schema_name, namespace)
     await ctx.guard.check()
     claiming = schema.claiming(order.schema_name, key, namespace, is_new=order.new)
@@ -289,7 +303,7 @@ def _role_is_due(ctx: DatabaseContext) -> Decision:
     return provision.role_unwritten(ctx.order)
 
 
-async def _revoke_all(ctx: DatabaseContext, guard: WriteGuard, session: Session) -> str:
+async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
     """Ends every login of the order, and closes their connections. Raises `OpenBaoError` if a user can still log in.
 
     Call it before the next credential is fetched, because it would revoke that one too. Returns a remark if
@@ -297,63 +311,16 @@ async def _revoke_all(ctx: DatabaseContext, guard: WriteGuard, session: Session)
     """
     own = await own_users(ctx, ctx.schema_name, ctx.plane.keystone_namespace)
     servers = await Servers.read(ctx)
-    await guard.check()
-    await try_closing(ctx, session, own, servers)
-    await session.revoke(ctx.role_name)
+    await close_and_revoke(ctx, session, own, servers)
     end = await confirm_end(ctx, session, own)
     if end is End.LOGINS_LEFT:
+        await ctx.discard_journal()  # the next attempt has to check again
         remedy = users.describe_lock(own.schema, own.delivered)
         text = f"an SQL user still has access, because OpenBao has no lease for it. {remedy}"
         raise OpenBaoError(text, transient=False)
+    remark = await confirm_servers(session, own, servers, end)
     _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.role_name})
-    return await confirm_servers(session, own, servers, end)
-
-
-async def _ask_server(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> ServerReport:
-    """Checks the delivered user and the schema. A check that fails reports no fault."""
-    if ctx.inputs.order.paused or not user:
-        return ServerReport()
-    dropped_user = ""
-    lost_key = ""
-    try:
-        if await _has_lost_access(ctx, seen, session, user):
-            dropped_user = fingerprint(user)
-        lost_key = await _keep_schema(ctx, session)
-    except OpenBaoError as error:
-        _log.info("the delivered user and its schema could not be checked: %s", error, extra=ctx.log)
-    return ServerReport(dropped_user, lost_key)
-
-
-async def _has_lost_access(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> bool:
-    """True if the MariaDB reports that the delivered user has been dropped or locked, or has no grant."""
-    # A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
-    if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
-        return False
-    checking = users.checking(user, ctx.plane.keystone_namespace)
-    return not await session.run(ctx.checking_role_name, checking, _CHECK_SECONDS)
-
-
-async def _keep_schema(ctx: DatabaseContext, session: Session) -> str:
-    """Creates the schema again if it was dropped. Returns the order's key if the schema has another comment.
-
-    mariadb-operator would create it again too, but hours later and without the key.
-    """
-    claim = await read_claim(ctx, manifests.claim(ctx.order))
-    if claim is None or claim.holder != ctx.inputs.ref.workflow_id or not claim.key:
-        return ""
-    marked = (ctx.schema_name, claim.key, ctx.plane.keystone_namespace)
-    if await session.run(ctx.checking_role_name, schema.present(*marked), _CHECK_SECONDS):
-        return ""
-    if not await session.run(ctx.checking_role_name, schema.owning(*marked), _CHECK_SECONDS):
-        return claim.key
-    if ctx.guard is None:
-        ctx.note_skipped_write()
-        return ""
-    await ctx.guard.check()
-    if not await session.run(ctx.order.claiming_role_name, schema.claiming(*marked)):
-        return claim.key
-    _log.warning("a dropped schema was created again, without its data", extra={**ctx.log, "schema": ctx.schema_name})
-    return ""
+    return remark
 
 
 def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:

@@ -6,8 +6,12 @@ stages do not wait for each other, so a controller that is down delays only its 
 The first stage needs the plane's client certificate. If that stays away, the removal goes on after five minutes without
 the revocation. The schema then stays claimed, and `unrevoked` records the users that are left.
 
-The name also stays claimed unless every server of a replicated MariaDB has confirmed the end of the access, because a
-remaining connection would open the next schema of that name. The schema is still dropped.
+Every server of a replicated MariaDB has to confirm the end of the access. The removal keeps asking an unconfirmed
+server for ten minutes, and then goes on. The schema is still dropped, but its name stays claimed, because a remaining
+connection would open the next schema of that name.
+
+The stages share a journal, so that a slow removal continues in its next attempt. The last stage deletes the journal. A
+removal that still waits for a controller after that therefore checks everything again in each reconciliation.
 
 If the plane is gone, there is no second chance. OpenBao then gets a short time limit, and its errors are only logged.
 """
@@ -19,19 +23,24 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from http import HTTPStatus
+from typing import TypedDict
 
 from activities.clients.errors import NotServed, OpenBaoError, UsersStay
 from activities.clients.kube.cluster import Cluster
 from activities.kinds.mariadbdatabase import unrevoked
 from activities.kinds.mariadbdatabase.context import (
+    MARIADB_NAME,
+    SECONDS_WITHOUT_PLANE,
     DatabaseContext,
     find_openbao,
     is_issued,
     keystone_cluster,
+    mariadb_name,
+    open_session,
     read_claim,
     read_client,
-    request_deadline,
 )
 from activities.kinds.mariadbdatabase.revocation import End, confirm_end, fetched_user, own_users, remove_role
 from activities.kinds.mariadbdatabase.schema import (
@@ -46,6 +55,7 @@ from activities.kinds.mariadbdatabase.unrevoked import Unrevoked
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
+from activities.step.errors import is_last_attempt
 from activities.step.functions import implements
 from activities.step.removal import release_claims
 from workflows.api.kinds import CERTIFICATE, DATABASE, MARIADB, SECRET, VAULT_DYNAMIC_SECRET, Kind
@@ -60,20 +70,38 @@ from workflows.reconcile.observed import Seen, child_of
 
 _log = logging.getLogger(__name__)
 
-_SECONDS = 60.0
-_SECONDS_WITHOUT_PLANE = 5.0
-"""The time limit of a session with OpenBao if the plane is gone. It leaves time for the deletes."""
+# The journal's entries that several functions use.
+_REVOKE = "revoke"
+_USERS_ENDED = "users ended"
+_ASK_SERVERS = "ask the servers"
+
+
+class _Confirmation(TypedDict):
+    """The response of a replicated MariaDB. `awaited` names the unconfirmed servers that are worth waiting for."""
+
+    is_complete: bool
+    awaited: list[str]
+
+
+async def _context(shared: StepContext) -> DatabaseContext:
+    ctx = DatabaseContext.of(shared)
+    return ctx if ctx.guard is None else await ctx.resuming("deletion")
 
 
 @implements(kind.REVOKE_USERS)
 async def revoke_users(shared: StepContext) -> Removing:
-    ctx = DatabaseContext.of(shared)
+    ctx = await _context(shared)
     if ctx.guard is None:
         return Removing()  # a poll does not log in to OpenBao. The later stages show that work is left
+    assert ctx.journal is not None
+    if ctx.journal.result(_USERS_ENDED):
+        if is_issued(await read_client(ctx)):
+            return Removing()
+        await ctx.journal.repeat(_USERS_ENDED)  # the later stages need the certificate too, so this one waits for it
     bao = await _find_openbao(ctx)
     try:
         if ctx.plane_is_gone:
-            await _revoke(ctx, ctx.guard, bao)
+            await _end_users_without_plane(ctx, bao)
             return Removing()
         return Removing(left=await _end_users(ctx, ctx.guard, bao))
     except UsersStay as error:
@@ -88,7 +116,7 @@ async def stop_fetching(shared: StepContext) -> Removing:
 
 @implements(kind.REMOVE_SCHEMA)
 async def remove_schema(shared: StepContext) -> Removing:
-    ctx = DatabaseContext.of(shared)
+    ctx = await _context(shared)
     keystone = await keystone_cluster(ctx)
     async with ctx.projection_over({DATABASE: keystone}, may_lack=_kinds_that_may_lack(ctx)) as projection:
         await side_by_side(
@@ -97,30 +125,42 @@ async def remove_schema(shared: StepContext) -> Removing:
         if ctx.guard is None:
             # A poll does not read the claim. The fate decides only on the Database's policy, which is written already.
             removing = await projection.drive(lambda seen: _decide(ctx, seen, Fate.UNKEYED))
+        elif (leaving := await find_schema(ctx, keystone, projection.seen)) is None:
+            removing = await release_claims(ctx)
         else:
-            removing = await _remove_schema(ctx, ctx.guard, keystone, projection)
+            bao = await _revoke_again(ctx, ctx.guard, leaving, projection.seen)
+            # This comes before the drop, because a tenant's lock on another server would stall that server in the DROP.
+            confirmation = await ctx.once(_ASK_SERVERS, partial(_ask_servers, ctx, ctx.guard, leaving))
+            if wait := await _wait_for_servers(ctx, leaving, projection.seen, confirmation["awaited"]):
+                return Removing(left=(wait,))
+            is_confirmed = confirmation["is_complete"]
+            removing = await _remove_schema(ctx, ctx.guard, bao, leaving, projection, is_confirmed=is_confirmed)
     causes = await _unready_server(ctx, keystone, projection.seen)
     return replace(removing, left=(*removing.left, *causes), blocks=False)
 
 
 @implements(kind.DELETE_LEFTOVERS)
 async def delete_leftovers(shared: StepContext) -> Removing:
-    ctx = DatabaseContext.of(shared)
+    ctx = await _context(shared)
     if ctx.guard is None:
         return Removing()
     if ctx.plane_is_gone:
         await _delete(ctx, GENERATORS)
+    await _delete_unowned_secret(ctx, ctx.guard)
+    await ctx.discard_journal()
+    return Removing()
 
-    # A restore drops the owner of the Secret that External Secrets has written, so no garbage collector deletes it.
+
+async def _delete_unowned_secret(ctx: DatabaseContext, guard: WriteGuard) -> None:
+    """A restore drops the owner of the Secret that External Secrets has written, so no garbage collector deletes it."""
     namespace = ctx.inputs.order.plane_namespace
     raw = await ctx.management.get(SECRET, namespace, manifests.credentials_name(ctx.inputs.ref))
     if raw is None:
-        return Removing()
+        return
     meta = child_of(SECRET, raw).metadata
     if not meta.owner_references and ctx.marks.own(meta):
-        await ctx.guard.check()
+        await guard.check()
         await ctx.management.delete(SECRET, namespace, meta.name, meta.uid)
-    return Removing()
 
 
 async def _end_users(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None) -> tuple[str, ...]:
@@ -130,12 +170,37 @@ async def _end_users(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None) -
         return await _without_login(ctx, guard, record)
     if record is not None:
         await unrevoked.end_wait(ctx, guard, record)
-    await _revoke(ctx, guard, bao)
-    if await _may_have_users(ctx, record) and (left := await _confirm(ctx, guard, bao)):
+    await ctx.once(_REVOKE, partial(_revoke, ctx, bao))
+    if await _may_have_users(ctx, record) and (left := await _confirm(ctx, bao)):
+        await ctx.discard_journal()  # the next attempt has to check again
         return left
-    if record is not None:
-        await unrevoked.delete(ctx, guard, record)
+
+    async def finish() -> bool:
+        if record is not None:
+            await unrevoked.delete(ctx, guard, record)
+        return True
+
+    await ctx.once(_USERS_ENDED, finish)
     return ()
+
+
+async def _end_users_without_plane(ctx: DatabaseContext, bao: Bao | None) -> None:
+    """Revokes the order's users, and locks those without a lease. Failures are only logged."""
+
+    async def confirm(bao: Bao) -> bool:
+        # Without the Database, the schema's claim cannot be found, and its users may be another order's.
+        if ctx.inputs.order.status.get("roleName") != ctx.role_name or not await mariadb_name(ctx):
+            return True
+        own = await own_users(ctx, ctx.schema_name, ctx.inputs.order.plane_namespace)
+        with _logging_errors_without_plane(ctx, "SQL users without a lease may be left"):
+            async with open_session(ctx, bao, await read_client(ctx)) as session:
+                if await confirm_end(ctx, session, own) is End.LOGINS_LEFT:
+                    remedy = users.describe_lock(own.schema, own.delivered)
+                    _log.error("the ControlPlane is gone, and SQL users are left. %s", remedy, extra=ctx.log)
+        return True
+
+    if await ctx.once(_REVOKE, partial(_revoke, ctx, bao)) and bao is not None:
+        await ctx.once(_USERS_ENDED, partial(confirm, bao))
 
 
 async def _without_login(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked | None) -> tuple[str, ...]:
@@ -196,11 +261,10 @@ async def _may_have_users(ctx: DatabaseContext, record: Unrevoked | None) -> boo
     return claim is None or claim.holder == ctx.inputs.ref.workflow_id
 
 
-async def _confirm(ctx: DatabaseContext, guard: WriteGuard, bao: Bao) -> tuple[str, ...]:
+async def _confirm(ctx: DatabaseContext, bao: Bao) -> tuple[str, ...]:
     """Has the MariaDB confirm that the access has ended. Returns what the deletion waits for."""
     own = Users(ctx.schema_name, await fetched_user(ctx), ctx.plane.keystone_namespace)
-    async with ctx.openbao.session(bao, await read_client(ctx), request_deadline(guard)) as session:
-        await guard.check()
+    async with open_session(ctx, bao, await read_client(ctx)) as session:
         try:
             end = await confirm_end(ctx, session, own, drop_locked=True)
         except OpenBaoError as error:
@@ -214,21 +278,23 @@ async def _confirm(ctx: DatabaseContext, guard: WriteGuard, bao: Bao) -> tuple[s
 
 
 async def _remove_schema(
-    ctx: DatabaseContext, guard: WriteGuard, keystone: Cluster, projection: Projection
+    ctx: DatabaseContext,
+    guard: WriteGuard,
+    bao: Bao | None,
+    leaving: LeavingSchema,
+    projection: Projection,
+    *,
+    is_confirmed: bool,
 ) -> Removing:
-    leaving = await find_schema(ctx, keystone, projection.seen)
-    if leaving is None:
-        return await release_claims(ctx)
+    """Deletes generator and Database, drops or keeps the schema, and settles its claim.
 
-    # A fetch may have come between the revocation and the deletion of the role, so the leases are revoked again. That
-    # also comes before every drop, because a remaining user could open the next schema of this name.
-    bao = None
-    is_first_attempt = bool(_decide(ctx, projection.seen, leaving.fate).writes)
-    if is_first_attempt or leaving.fate.drops:
-        bao = await _revoke_again(ctx, guard, log=is_first_attempt)
-
-    # This comes before the drop, because a tenant's lock on another server would stall that server in the DROP.
-    is_confirmed = await _confirm_servers(ctx, guard, leaving)
+    bao  None if the order's users could not be revoked
+    """
+    if not is_confirmed and leaving.fate is not Fate.KEPT:
+        text = "the name %r stays claimed, because connections may be left. To release it, order and delete it again"
+        _log.warning(text, ctx.schema_name, extra=ctx.log)
+    if ctx.plane_is_gone and ctx.journal is not None:
+        await ctx.journal.record(MARIADB_NAME, leaving.mariadb)
     if not is_confirmed and leaving.fate is Fate.UNKEYED:
         await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT)  # only the Database may have reserved the name
 
@@ -249,7 +315,7 @@ async def _remove_schema(
         # The name also stays claimed while users are left that would open the next schema.
         has_users_left = leaving.fate is Fate.UNKEYED and await unrevoked.read(ctx) is not None
         if leaving.fate is Fate.UNKEYED and not has_users_left:
-            await _free_name(ctx, guard, leaving)
+            await ctx.once("drop the definers", partial(_free_name, ctx, leaving))
         keeps_name = has_users_left or not is_confirmed
         await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT if keeps_name else leaving.fate)
         if keeps_name and leaving.fate is Fate.UNKEYED and not removing.left:
@@ -257,28 +323,45 @@ async def _remove_schema(
     return removing
 
 
-async def _confirm_servers(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSchema) -> bool:
-    """Closes the order's connections on each server of a replicated MariaDB. Returns False if some may stay."""
+async def _ask_servers(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSchema) -> _Confirmation:
+    """Closes the order's connections on each server of a replicated MariaDB."""
+    confirmed = _Confirmation(is_complete=True, awaited=[])
     if not leaving.servers.are_several:
-        return True
+        return confirmed
     # Without the plane, the order's Database has been found, so it may have had users.
     if not ctx.plane_is_gone and not await _may_have_users(ctx, None):
-        return True
+        return confirmed
     bao = await _find_openbao(ctx)
     client = await read_client(ctx)
     own = await own_users(ctx, ctx.schema_name, leaving.namespace)
     if not own.schema:
-        return True  # another order has claimed the name
-    is_confirmed = False
-    if bao is not None and is_issued(client):
+        return confirmed  # another order has claimed the name
+    if bao is not None and is_issued(client) and not _must_hurry(ctx, guard):
         with _logging_errors_without_plane(ctx, "connections may be left"):
-            async with ctx.openbao.session(bao, client, request_deadline(guard, _time_limit(ctx))) as session:
-                await guard.check()
-                is_confirmed = not await leaving.servers.confirm(session, own)
-    if not is_confirmed and leaving.fate is not Fate.KEPT:
-        text = "the name %r stays claimed, because connections may be left. To release it, order and delete it again"
-        _log.warning(text, ctx.schema_name, extra=ctx.log)
-    return is_confirmed
+            async with open_session(ctx, bao, client) as session:
+                faults = await leaving.servers.confirm(session, own)
+            awaited = [server.pod for server in sorted(faults) if faults[server].may_pass]
+            return _Confirmation(is_complete=not faults, awaited=awaited)
+    return _Confirmation(is_complete=False, awaited=[])
+
+
+async def _wait_for_servers(ctx: DatabaseContext, leaving: LeavingSchema, seen: Seen, awaited: list[str]) -> str:
+    """Returns the message of the wait for these servers. It is empty if the removal is to go on."""
+    if not awaited or ctx.plane_is_gone or not _has_children_to_delete(ctx, leaving, seen):
+        return ""  # the children are deleted only after the wait, so it is over if they are
+    assert ctx.journal is not None
+    end = await ctx.journal.end_of_wait(removal.SERVER_WAIT)
+    if end is None and (deleted := ctx.inputs.order.deleted) is not None:
+        end = deleted + removal.SERVER_WAIT
+    if end is None or datetime.now(UTC) >= end:
+        return ""
+    await ctx.journal.repeat(_ASK_SERVERS)
+    ctx.retries.going_on = True  # keeps the pause between reconciliations from growing beyond the end of the wait
+    return removal.describe_awaited(awaited, end)
+
+
+def _has_children_to_delete(ctx: DatabaseContext, leaving: LeavingSchema, seen: Seen) -> bool:
+    return bool(_decide(ctx, seen, leaving.fate).writes)
 
 
 async def _drop(
@@ -288,8 +371,13 @@ async def _drop(
 
     The claim is released right after the drop, so that a later attempt cannot drop a new schema of this name.
     """
+
+    async def drop() -> str:
+        return (await drop_schema(ctx, bao, leaving)).name
+
     try:
-        fate = await drop_schema(ctx, bao, guard, leaving, _time_limit(ctx))
+        # Without OpenBao the schema is kept. That is not recorded, because the client certificate may return.
+        fate = Fate[await (ctx.once(leaving.fate.name, drop) if bao else drop())]
     except OpenBaoError as error:
         if ctx.plane_is_gone:
             _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=ctx.log)
@@ -302,7 +390,7 @@ async def _drop(
     return ()
 
 
-async def _free_name(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSchema) -> None:
+async def _free_name(ctx: DatabaseContext, leaving: LeavingSchema) -> None:
     """Drops the definers of a schema that mariadb-operator has dropped."""
     if ctx.plane_is_gone or not await _may_have_users(ctx, None):
         return
@@ -310,15 +398,14 @@ async def _free_name(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSc
     client = await read_client(ctx)
     if bao is None or not is_issued(client):
         return
-    async with ctx.openbao.session(bao, client, request_deadline(guard)) as session:
-        await guard.check()
+    async with open_session(ctx, bao, client) as session:
         await free_name(ctx, session, leaving)
 
 
-async def _revoke(ctx: DatabaseContext, guard: WriteGuard, bao: Bao | None) -> bool:
+async def _revoke(ctx: DatabaseContext, bao: Bao | None) -> bool:
     """Revokes the leases and deletes the role. Returns True if both are gone."""
     with _logging_errors_without_plane(ctx, "OpenBao leases may be left"):
-        return await remove_role(ctx, bao, guard, _time_limit(ctx))
+        return await remove_role(ctx, bao)
     return False
 
 
@@ -332,18 +419,39 @@ def _logging_errors_without_plane(ctx: DatabaseContext, consequence: str) -> Ite
         _log.error("the ControlPlane is gone, and %s: %s", consequence, error, extra=ctx.log)
 
 
-async def _revoke_again(ctx: DatabaseContext, guard: WriteGuard, *, log: bool) -> Bao | None:
-    """Repeats the revocation, and returns OpenBao's address if it has succeeded. `log` logs the result."""
-    if ctx.plane_is_gone and guard.left < 2 * _SECONDS_WITHOUT_PLANE:
-        return None  # OpenBao is slow or silent, and the deletes need the remaining time
+async def _revoke_again(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSchema, seen: Seen) -> Bao | None:
+    """Repeats the revocation, and returns OpenBao's address if it has succeeded.
+
+    A fetch may have come between the revocation and the deletion of the role. This also comes before every drop,
+    because a remaining user could open the next schema of this name.
+    """
+    is_first_attempt = _has_children_to_delete(ctx, leaving, seen)
+    if not is_first_attempt and not leaving.fate.drops:
+        return None
+    if _must_hurry(ctx, guard):
+        return None
     bao = await _find_openbao(ctx)
-    if await _revoke(ctx, guard, bao):
-        if log:
+
+    async def revoke() -> bool:
+        is_revoked = await _revoke(ctx, bao)
+        if is_first_attempt and is_revoked:
             _log.info("leases revoked and role deleted", extra={**ctx.log, "role": ctx.role_name})
-        return bao
-    if log:
-        _log.warning(await _describe_kept_role(ctx, bao), extra=ctx.log)
+        elif is_first_attempt:
+            _log.warning(await _describe_kept_role(ctx, bao), extra=ctx.log)
+        return is_revoked
+
+    if bao is not None and is_issued(await read_client(ctx)):
+        return bao if await ctx.once("revoke again", revoke) else None
+    await revoke()  # it only logs, and is not recorded because the client certificate may return
     return None
+
+
+def _must_hurry(ctx: DatabaseContext, guard: WriteGuard) -> bool:
+    """True if the plane is gone and OpenBao is silent or too slow, so that the deletes need the remaining time."""
+    if not ctx.plane_is_gone or guard.left >= 2 * SECONDS_WITHOUT_PLANE:
+        return False
+    assert ctx.journal is not None
+    return not ctx.journal.result(_REVOKE) or is_last_attempt()
 
 
 async def _describe_kept_role(ctx: DatabaseContext, bao: Bao | None) -> str:
@@ -409,7 +517,3 @@ def _kinds_that_may_lack(ctx: DatabaseContext) -> Sequence[Kind]:
     if _needs_operators(ctx):
         return ()
     return (FETCHES.resource, GENERATORS.resource, DATABASES.resource)
-
-
-def _time_limit(ctx: DatabaseContext) -> float:
-    return _SECONDS_WITHOUT_PLANE if ctx.plane_is_gone else _SECONDS

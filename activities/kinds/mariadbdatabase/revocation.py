@@ -2,8 +2,10 @@
 
 Connections are closed before the logins end, because a dropped user's connection that has left the schema can no longer
 be recognised, and may hold locks. They are closed again afterwards, because programs reconnect. `confirm_end` then asks
-the MariaDB, because a revocation also succeeds after OpenBao has lost its leases. `servers` does the same on each
-server of a replicated MariaDB.
+the MariaDB, because a revocation also succeeds after OpenBao has lost its leases, and locks the users that are left.
+`servers` checks and closes on each server of a replicated MariaDB.
+
+All of that can take longer than one attempt of a step, so each operation runs through `DatabaseContext.once`.
 """
 
 from __future__ import annotations
@@ -12,6 +14,7 @@ import asyncio
 import logging
 from contextlib import suppress
 from enum import Enum
+from functools import partial
 from http import HTTPStatus
 
 from activities.clients.errors import ClusterError, OpenBaoError, UsersStay
@@ -21,17 +24,17 @@ from activities.kinds.mariadbdatabase.context import (
     decoded,
     is_issued,
     mariadb_name,
+    open_session,
     read_claim,
     read_client,
     reissuing_untrusted_certificate,
-    request_deadline,
 )
 from activities.kinds.mariadbdatabase.servers import Servers
-from activities.projection.guard import WriteGuard
 from workflows.api.kinds import SECRET
 from workflows.api.openbao import Bao
 from workflows.delivery.database_engine import Role, keystone_namespace_of
 from workflows.mariadbdatabase import delivery, manifests, schema, users
+from workflows.mariadbdatabase.servers import describe_unconfirmed
 from workflows.mariadbdatabase.users import Users
 
 _log = logging.getLogger(__name__)
@@ -44,11 +47,11 @@ class End(Enum):
     """The MariaDB's answer after a revocation."""
 
     CONFIRMED = "no user can log in, and their connections are closed"
-    LOGINS_LEFT = "users for which OpenBao has no lease can still log in"
+    LOGINS_LEFT = "users that have no lease and that must not be locked can still log in"
     UNCONFIRMED = "OpenBao or the MariaDB refuses the statements, so connections may stay"
 
 
-async def remove_role(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, seconds: float = 60.0) -> bool:
+async def remove_role(ctx: DatabaseContext, bao: Bao | None) -> bool:
     """Revokes the leases of the order's role in OpenBao, closes their connections, and then deletes the role.
 
     Returns False if no login is possible, because the client certificate is gone or OpenBao's address is unknown.
@@ -58,18 +61,9 @@ async def remove_role(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, 
     if bao is None or not is_issued(client):
         return False
     try:
-        async with (
-            reissuing_untrusted_certificate(ctx),
-            ctx.openbao.session(bao, client, request_deadline(guard, seconds)) as session,
-        ):
-            await guard.check()
-            stored = await session.read_role(ctx.role_name)
-            if stored is None:
-                await session.revoke(ctx.role_name)  # leases outlast their role
-            else:
-                await _revoke_role(ctx, session, stored)
-            await guard.check()
-            await session.delete_role(ctx.role_name)
+        async with reissuing_untrusted_certificate(ctx), open_session(ctx, bao, client) as session:
+            await ctx.once("revoke the role", partial(_revoke_role, ctx, session))
+            await ctx.once("delete the role", partial(session.delete_role, ctx.role_name))
             if await session.read_role(ctx.checking_role_name) is not None:  # an interrupted check has left it
                 await session.delete_role(ctx.checking_role_name)
     except UsersStay:
@@ -80,8 +74,12 @@ async def remove_role(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, 
     return True
 
 
-async def _revoke_role(ctx: DatabaseContext, session: Session, stored: Role) -> None:
+async def _revoke_role(ctx: DatabaseContext, session: Session) -> None:
     """Takes schema and server from the role, because the order, the plane or Keystone's cluster may be gone."""
+    stored = await session.read_role(ctx.role_name)
+    if stored is None:
+        await session.revoke(ctx.role_name)  # leases outlast their role
+        return
     schema_name = users.granted_schema(stored)
     if schema_name and stored.get("revocation_statements") != users.revocation(schema_name):
         # The role of an earlier release would drop the definers. OpenBao keeps the fields that a write omits.
@@ -91,37 +89,58 @@ async def _revoke_role(ctx: DatabaseContext, session: Session, stored: Role) -> 
     # Keystone's cluster must not keep the logins from ending. The confirmation reads the servers again.
     with suppress(ClusterError, TimeoutError):
         servers = await asyncio.wait_for(Servers.read(ctx), _CLOSING_SECONDS)
-    await try_closing(ctx, session, own, servers)
-    await session.revoke(ctx.role_name)
-    await try_closing(ctx, session, own, servers)
+    await close_and_revoke(ctx, session, own, servers)
+    await _try_closing(ctx, "close afterwards", session, own, servers)
 
 
-async def try_closing(ctx: DatabaseContext, session: Session, own: Users, servers: Servers) -> None:
+async def close_and_revoke(ctx: DatabaseContext, session: Session, own: Users, servers: Servers) -> None:
+    """Closes the users' connections, and then revokes the leases of the order's role."""
+    await _try_closing(ctx, "close first", session, own, servers)
+    try:
+        await ctx.once("revoke", partial(session.revoke, ctx.role_name))
+    except OpenBaoError:
+        await ctx.discard_journal()  # programs can reconnect until the next attempt, so it has to close again
+        raise
+
+
+async def _try_closing(ctx: DatabaseContext, operation: str, session: Session, own: Users, servers: Servers) -> None:
     """Closes the users' connections. A failure is only logged, because it must not keep the logins from ending."""
     if not own.are_known:
         return
-    try:
-        if not await session.run(ctx.checking_role_name, users.closing(own), _CLOSING_SECONDS):
-            _log.info("the MariaDB refuses to close connections", extra=ctx.log)
-    except OpenBaoError as error:
-        _log.info("connections to the MariaDB could not be closed: %s", error, extra=ctx.log)
-    await servers.close(session, own)
+
+    async def close_on_primary() -> None:
+        try:
+            if not await session.run(ctx.checking_role_name, users.closing(own), _CLOSING_SECONDS):
+                _log.info("the MariaDB refuses to close connections", extra=ctx.log)
+        except OpenBaoError as error:
+            _log.info("connections to the MariaDB could not be closed: %s", error, extra=ctx.log)
+
+    await ctx.once(operation, close_on_primary)
+    await servers.close(operation, session, own)
 
 
 async def confirm_end(ctx: DatabaseContext, session: Session, own: Users, *, drop_locked: bool = False) -> End:
-    """Checks that no user can log in after a revocation, and closes the connections that are left.
+    """Locks the issued users that a revocation has missed, checks that none can log in, and closes their connections.
 
     drop_locked  also drops the locked users that define nothing
     """
     if not own.are_known:
         return End.CONFIRMED
-    role_name = ctx.checking_role_name
+
+    async def run(operation: str, role: Role) -> bool:
+        return await ctx.once(operation, partial(session.run, ctx.checking_role_name, role))
+
     try:
-        if not await session.run(role_name, users.without_logins(own)):
-            await session.revoke(ctx.role_name)  # a fetch may have come just after the revocation
-            if not await session.run(role_name, users.without_logins(own)):
-                return End.LOGINS_LEFT
-        if await session.run(role_name, users.closing(own, drop_locked=drop_locked)):
+        has_no_logins = await run("check", users.without_logins(own))
+        if not has_no_logins:
+            # A fetch may have come just after the revocation.
+            await ctx.once("revoke a late lease", partial(session.revoke, ctx.role_name))
+            if own.schema:
+                await run("lock", users.locking(own.schema, own.keystone_namespace))
+            has_no_logins = await run("check again", users.without_logins(own))
+        if not has_no_logins:
+            return End.LOGINS_LEFT
+        if await run("close", users.closing(own, drop_locked=drop_locked)):
             return End.CONFIRMED
         cause = "The MariaDB has refused. OpenBao's user needs the privileges PROCESS and CONNECTION ADMIN"
     except OpenBaoError as error:
@@ -134,8 +153,8 @@ async def confirm_end(ctx: DatabaseContext, session: Session, own: Users, *, dro
 
 async def confirm_servers(session: Session, own: Users, servers: Servers, end: End) -> str:
     """Follows `confirm_end` on each server. Returns a remark for the user if connections may stay anywhere."""
-    if own.are_known and (remark := await servers.confirm(session, own)):
-        return remark
+    if own.are_known and (faults := await servers.confirm(session, own)):
+        return describe_unconfirmed(faults)
     return delivery.OPEN_CONNECTIONS if end is End.UNCONFIRMED else ""
 
 

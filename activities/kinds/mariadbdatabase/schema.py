@@ -4,17 +4,25 @@ from __future__ import annotations
 
 import logging
 from dataclasses import dataclass
+from functools import partial
 
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.openbao.sessions import Session
-from activities.kinds.mariadbdatabase.context import DatabaseContext, read_claim, read_client, request_deadline
+from activities.kinds.mariadbdatabase.context import (
+    DatabaseContext,
+    open_session,
+    read_claim,
+    read_client,
+    recorded_mariadb_name,
+)
 from activities.kinds.mariadbdatabase.revocation import refuses_statements
 from activities.kinds.mariadbdatabase.servers import Servers
 from activities.projection import claims
 from activities.projection.guard import WriteGuard
 from workflows.api.kinds import MARIADB
 from workflows.api.openbao import Bao
+from workflows.delivery.database_engine import Role
 from workflows.mariadbdatabase import manifests, removal, schema
 from workflows.mariadbdatabase.removal import Fate
 from workflows.reconcile.observed import Seen
@@ -50,14 +58,16 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> Lea
         mariadb = ctx.order.mariadb
         claim_name = manifests.claim(ctx.order)
         had_database = bool(order.status.get("databaseName") or seen.of(manifests.database(ctx.order)))
-    elif databases := removal.own_databases(ctx.marks, seen):
+    else:
         # Without the plane, only the Database still names the MariaDB.
-        namespace = databases[0].metadata.namespace
-        mariadb = (databases[0].spec.get("mariaDbRef") or {}).get("name", "")
+        databases = removal.own_databases(ctx.marks, seen)
+        if databases:
+            mariadb = (databases[0].spec.get("mariaDbRef") or {}).get("name", "")
+        elif not (mariadb := recorded_mariadb_name(ctx)):
+            return None
+        namespace = order.plane_namespace
         claim_name = manifests.claim_of(order.plane_key, "", namespace, mariadb, ctx.schema_name)
         had_database = True
-    else:
-        return None
 
     claim = await read_claim(ctx, claim_name)
     return LeavingSchema(
@@ -72,9 +82,7 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> Lea
     )
 
 
-async def drop_schema(
-    ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, leaving: LeavingSchema, seconds: float
-) -> Fate:
+async def drop_schema(ctx: DatabaseContext, bao: Bao | None, leaving: LeavingSchema) -> Fate:
     """Drops the schema if the server confirms that it is the order's own. Returns `KEPT` or `RELEASED`.
 
     bao  None if the order's users could not be revoked
@@ -86,8 +94,7 @@ async def drop_schema(
         _log.warning("a schema is kept because its owner cannot be checked without OpenBao", extra=_details(ctx))
         return Fate.KEPT
     client = await read_client(ctx)
-    async with ctx.openbao.session(bao, client, request_deadline(guard, seconds)) as session:
-        await guard.check()
+    async with open_session(ctx, bao, client) as session:
         return await _drop(ctx, session, leaving)
 
 
@@ -95,10 +102,12 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
     name = ctx.schema_name
     role_name = manifests.claiming_role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
     with_data = leaving.fate is Fate.DROP
+
+    async def run(operation: str, role: Role) -> bool:
+        return await ctx.once(operation, partial(session.run, role_name, role))
+
     try:
-        dropped = await session.run(
-            role_name, schema.dropping(name, leaving.key, leaving.namespace, with_data=with_data)
-        )
+        dropped = await run("drop", schema.dropping(name, leaving.key, leaving.namespace, with_data=with_data))
     except OpenBaoError as error:
         if not error.closed or ctx.inputs.order.status.get("roleName"):
             raise
@@ -108,12 +117,12 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
 
     # The drop fails in the same way for a foreign schema and for one with tables. Only the latter stays claimed.
     if not dropped and not with_data:
-        is_ours = await session.run(role_name, schema.owning(name, leaving.key, leaving.namespace))
+        is_ours = await run("check the owner", schema.owning(name, leaving.key, leaving.namespace))
         if is_ours:
             return Fate.KEPT  # it was not dropped because it has tables
     if not dropped and with_data and leaving.had_database:
         # After a drop by hand, mariadb-operator creates the schema again, without the key.
-        dropped = await session.run(role_name, schema.clearing(name, leaving.namespace))
+        dropped = await run("drop if empty", schema.clearing(name, leaving.namespace))
     if dropped and leaving.had_database:
         await free_name(ctx, session, leaving)
     if dropped:
@@ -132,7 +141,8 @@ async def free_name(ctx: DatabaseContext, session: Session, leaving: LeavingSche
     """
     await leaving.servers.close_leftovers(session, ctx.schema_name, leaving.namespace)
     try:
-        await session.run(ctx.checking_role_name, schema.freeing(ctx.schema_name, leaving.namespace))
+        freeing = schema.freeing(ctx.schema_name, leaving.namespace)
+        await ctx.once("free the name", partial(session.run, ctx.checking_role_name, freeing))
     except OpenBaoError as error:
         if not refuses_statements(error):
             raise
@@ -154,7 +164,8 @@ async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str,
     elif await claims.holder_of(ctx.management, namespace, claim_name) == order_id:
         # The claim has no labels if an earlier order of this name has retained the schema.
         await claims.relabel(ctx.management, namespace, claim_name, labels)
-    await claims.drop(ctx.management, namespace, labels, keep=(manifests.unrevoked_name(ctx.inputs.ref),))
+    keep = (manifests.unrevoked_name(ctx.inputs.ref), manifests.journal_name(ctx.inputs.ref))
+    await claims.drop(ctx.management, namespace, labels, keep=keep)
 
 
 async def add_key(ctx: DatabaseContext, guard: WriteGuard, claim_name: str) -> None:

@@ -4,17 +4,17 @@ OpenBao has one further connection for each server. Its user could write on a re
 and kill. A server has confirmed the end of an order's access if none of the order's users can log in there, and a
 closing has followed. The order matters, because programs reconnect to a replica that lags.
 
-A server that fails must not delay the end of the logins, a new login or a deletion. So errors are recorded instead of
-raised, and the time for all servers together is limited.
+A server that fails must not block the revocation or a new credential. So its error is recorded instead of raised, each
+request has a short time limit, and the server is not asked again in the same step.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Sequence
 from contextlib import suppress
+from http import HTTPStatus
 
 from activities.clients.errors import NoConnection, NotServed, OpenBaoError
 from activities.clients.openbao.sessions import Session
@@ -30,9 +30,8 @@ from workflows.mariadbdatabase.users import Users
 _log = logging.getLogger(__name__)
 
 _REQUEST_SECONDS = 2.0
-_TOTAL_SECONDS = 7.0
-_TOTAL_SECONDS_WITHOUT_PLANE = 3.0
-"""Without the plane, the whole session with OpenBao has only five seconds."""
+_MOST_UNANSWERED = 3
+"""After this many unresponsive servers, `close` skips the others, because the revocation is waiting for it."""
 _PAUSES = (0.0, 0.2, 0.5, 1.0)
 """The pauses before each check of the servers that have not applied the revocation yet."""
 
@@ -44,7 +43,6 @@ class Servers:
         self._ctx = ctx
         self._servers = servers
         self._faults: dict[Server, Fault] = {}
-        self._seconds_left = _TOTAL_SECONDS_WITHOUT_PLANE if ctx.plane_is_gone else _TOTAL_SECONDS
 
     @classmethod
     async def read(cls, ctx: DatabaseContext) -> Servers:
@@ -62,51 +60,63 @@ class Servers:
     def are_several(self) -> bool:
         return bool(self._servers)
 
-    async def close(self, session: Session, own: Users) -> None:
+    async def close(self, operation: str, session: Session, own: Users) -> None:
+        """Closes the users' connections. `operation` names this closing in the journal."""
         for server in self._servers:
-            await self._close_on(server, session, users.closing(own))
+            if list(self._faults.values()).count(Fault.UNANSWERED) >= _MOST_UNANSWERED:
+                return
+            await self._close_on(server, operation, session, users.closing(own))
 
     async def close_leftovers(self, session: Session, schema_name: str, keystone_namespace: str) -> None:
         """Closes the connections to a dropped schema, on the servers where no schema has its name."""
+        closing = users.closing_leftovers(schema_name, keystone_namespace)
         for server in self._servers:
-            await self._close_on(server, session, users.closing_leftovers(schema_name, keystone_namespace))
+            await self._close_on(server, "close leftovers", session, closing)
 
-    async def confirm(self, session: Session, own: Users) -> str:
-        """Returns a remark that names the servers that have not confirmed. It is empty if all have."""
+    async def confirm(self, session: Session, own: Users) -> dict[Server, Fault]:
+        """Returns the servers that have not confirmed, each with the reason."""
         lagging = list(self._servers)
-        for pause in _PAUSES:
-            if not lagging:
-                break
-            await asyncio.sleep(pause)
-            for server in list(lagging):
-                has_no_logins = await self._run_on(server, session, users.without_logins(own))
+        for number, pause in enumerate(_PAUSES):
+            checked = list(lagging)
+            for server in checked:
+                check = users.without_logins(own)
+                has_no_logins = await self._run_on(server, f"check {number}", session, check, pause / len(checked))
                 # A lagging server is closed too, because a tenant's lock may be what holds it up.
-                await self._close_on(server, session, users.closing(own))
+                await self._close_on(server, f"close {number}", session, users.closing(own))
                 if has_no_logins or server in self._faults:
                     lagging.remove(server)
-        remark = describe_unconfirmed(self._faults | dict.fromkeys(lagging, Fault.LAGS))
-        if remark:
-            _log.warning(remark, extra={**self._ctx.log, "schema": own.schema})
-        return remark
+        faults = self._faults | dict.fromkeys(lagging, Fault.LAGS)
+        if faults:
+            _log.warning(describe_unconfirmed(faults), extra={**self._ctx.log, "schema": own.schema})
+        return faults
 
-    async def _close_on(self, server: Server, session: Session, closing: Role) -> None:
-        if not await self._run_on(server, session, closing):
+    async def _close_on(self, server: Server, operation: str, session: Session, closing: Role) -> None:
+        if not await self._run_on(server, operation, session, closing):
             self._faults.setdefault(server, Fault.REFUSED)
 
-    async def _run_on(self, server: Server, session: Session, role: Role) -> bool:
+    async def _run_on(self, server: Server, operation: str, session: Session, role: Role, pause: float = 0) -> bool:
         """Returns False if the role fails with `TAKEN`, or if the server has a fault. It is then not asked again."""
-        if self._seconds_left <= 0:
-            self._faults.setdefault(server, Fault.UNANSWERED)
         if server in self._faults:
             return False
-        seconds = min(_REQUEST_SECONDS, self._seconds_left)
-        begun = time.monotonic()
-        try:
-            return await session.run(self._ctx.checking_role_name, on_server(role, server.number), seconds)
-        except OpenBaoError as error:
-            _log.warning("connections to %s could not be closed: %s", server.pod, error, extra=self._ctx.log)
-            is_not_set_up = isinstance(error, NoConnection) or error.closed
-            self._faults[server] = Fault.NOT_SET_UP if is_not_set_up else Fault.UNANSWERED
-            return False
-        finally:
-            self._seconds_left -= time.monotonic() - begun
+
+        async def run() -> bool | str:
+            await asyncio.sleep(pause)
+            try:
+                return await session.run(self._ctx.checking_role_name, on_server(role, server.number), _REQUEST_SECONDS)
+            except OpenBaoError as error:
+                _log.warning("connections to %s could not be closed: %s", server.pod, error, extra=self._ctx.log)
+                return _fault_of(error).name
+
+        result = await self._ctx.once(f"{operation} on {server.pod}", run)
+        if isinstance(result, bool):
+            return result
+        self._faults[server] = Fault[result]
+        return False
+
+
+def _fault_of(error: OpenBaoError) -> Fault:
+    if isinstance(error, NoConnection) or error.closed:
+        return Fault.NOT_SET_UP
+    if error.status == HTTPStatus.FORBIDDEN:
+        return Fault.REFUSED
+    return Fault.UNANSWERED

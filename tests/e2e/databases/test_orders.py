@@ -178,3 +178,19 @@ async def test_connection_that_does_not_allow_orders_is_reported_and_onboarding_
 async def test_order_whose_name_is_too_long_for_external_secrets_names_that_cause(ground: Estate) -> None:
     order = await ground.database(unique("long").ljust(63, "x"), policy="Delete").place()
     await until(order.status, lambda status: "metadata.name has more than 62 characters" in str(status))
+
+
+async def test_order_reports_that_its_schema_was_dropped_with_a_manually_deleted_database(real_stack, ground):
+    order = await ground.database(unique("emptied"), policy="Delete").place()
+    await order.settles()
+    await order.sql(await order.delivered(), f"CREATE TABLE `{order.effective}`.`t` (a INT)")
+    # The pause lets mariadb-operator drop the schema before the order can change the Database's policy.
+    await order.annotate(**{"c5c3.io/paused": "true"})
+    await order.reads("Ready", "Paused")
+    await real_stack.delete("management", DATABASES, ground.namespace, f"{order.prefix}-database")
+    await until(order.live_database, lambda live: live is None)
+    await order.annotate(**{"c5c3.io/paused": None})
+    await order.settles()
+    await order.resync()
+    assert await order.sql(await order.delivered(), f"SHOW TABLES FROM `{order.effective}`") == []
+    assert "without its data" in condition(await order.is_ready(), "DatabaseReady")["message"]

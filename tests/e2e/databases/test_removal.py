@@ -211,15 +211,19 @@ async def test_a_failed_revocation_keeps_the_role_and_the_children(real_stack: S
 
 
 @pytest.mark.row("M23")
-async def test_a_user_without_a_lease_holds_the_deletion_and_users_dropped_by_hand_do_not(real_stack: Stage) -> None:
+@pytest.mark.parametrize("grant_elsewhere", ["SELECT ON `other`.*", "SELECT ON mysql.help_topic", "PROCESS ON *.*"])
+async def test_user_without_a_lease_blocks_the_deletion_only_if_it_has_privileges_elsewhere(
+    real_stack: Stage, grant_elsewhere: str
+) -> None:
     async with estate(real_stack) as ground:
         order = await ground.database(unique("twice")).place()
         await order.is_ready()
         issued = await order.users()
         unleased = f"{min(issued)[:-4]}lost"
         grant = f"GRANT ALL ON `{order.effective.replace('_', chr(92) + '_')}`.* TO '{unleased}'@'%' IDENTIFIED BY 'x'"
+        grants = (grant, grant.replace("lost'", "only'"), f"GRANT {grant_elsewhere} TO '{unleased}'@'%'")
         drops = [(f"DROP USER '{user}'@'%'", ()) for user in issued]
-        await asyncio.to_thread(mariadb.execute, real_stack.stack, (grant, ()), *drops)
+        await asyncio.to_thread(mariadb.execute, real_stack.stack, *((text, ()) for text in grants), *drops)
         await order.delete()
         held = await until(order.live, lambda live: "no lease" in condition(live, "Ready").get("message", ""))
         query = re.search(r"SELECT .*\)", condition(held, "Ready")["message"])[0]

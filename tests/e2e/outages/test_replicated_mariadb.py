@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import json
+from contextlib import suppress
 
+import pymysql
 import pytest
+import sqlalchemy
 
 from deploy.local import kube, stack
 from deploy.local.authority import authority
 from deploy.local.parts import mariadb, planes, replicated
 from deploy.local.topology import GALERA, REPLICATION
-from tests.support.stack.databases import estate
+from tests.support.stack.databases import ORDERS, estate
 from tests.support.stack.replicated import VIEW_AND_TRIGGER, ReplicatedPlane
 from tests.support.stack.sql_program import program_on
-from tests.support.stack.stage import condition, unique, until
+from tests.support.stack.stage import LEASES, condition, unique, until
 
 pytestmark = pytest.mark.timeout(900)
 with_replication = pytest.mark.parametrize("plane", [REPLICATION], ids=["replication"], indirect=True)
@@ -54,6 +57,30 @@ async def delivered_login_works(program):
 async def deleted(order):
     await order.delete()
     await order.gone(60)
+
+
+async def waits_for(order, pod):
+    await until(order.live, lambda live: f"{pod} to confirm" in condition(live, "Ready").get("message", ""), 30)
+
+
+async def deleted_after_the_wait_for(order, pod):
+    """Moves the end of the deletion's ten minutes into the past, instead of waiting for it."""
+    await order.delete()
+    await waits_for(order, pod)
+    expired = {"metadata": {"annotations": {"c5c3.io/waits-until": "2000-01-01T00:00:00Z"}}}
+    await order.estate.patch(LEASES, f"{order.prefix}-journal", expired)
+    await order.gone(60)
+
+
+async def reconnects(program):
+    """Opens a connection. It tries again if the worker closes that connection during the handshake."""
+
+    async def attempt():
+        with suppress(sqlalchemy.exc.OperationalError, pymysql.OperationalError):
+            program.holds()
+        return program.held
+
+    await until(attempt, bool, 10)
 
 
 async def name_stays_claimed(order):
@@ -123,7 +150,7 @@ async def test_dump_on_another_server_during_a_deletion_stops_no_other_team(plan
 
 
 @pytest.mark.parametrize("fault", ["down", "lagging", pytest.param("frozen", marks=pytest.mark.prove)])
-async def test_faulty_server_holds_nothing_is_named_and_keeps_the_name_claimed(plane, order, program, fault):
+async def test_faulty_server_is_named_delays_only_the_deletion_and_keeps_the_name_claimed(plane, order, program, fault):
     pod = f"mariadb-{plane.topology.servers.index(plane.secondary)}"
     revoke = f"c5c3-orders revoke team-a --plane {plane.ground.namespace}/cp --yes"
     leaked = await order.delivered()
@@ -136,9 +163,39 @@ async def test_faulty_server_holds_nothing_is_named_and_keeps_the_name_claimed(p
         assert pod in await plane.shell.run(revoke)
         await plane.shell.run(f"{revoke} --undo")
         await order.is_ready()
-        await deleted(order)
+        await deleted_after_the_wait_for(order, pod)
         await name_stays_claimed(order)
     await next_deletion_releases_the_name(order)
+
+
+@pytest.mark.prove
+async def test_deletion_during_a_backup_closes_the_connections_once_the_server_has_caught_up(plane, order, program):
+    await kube.patch(plane.stack, "management", ORDERS, "team-a", order.name, {"spec": {"deletionPolicy": "Retain"}})
+    login = await order.delivered()
+    await plane.is_consistent()
+    await program.reads_secret(plane.secondary)
+    async with plane.lagging(plane.secondary):
+        await order.delete()
+        await waits_for(order, f"mariadb-{plane.topology.servers.index(plane.secondary)}")
+        assert not await order.logs_in(login)
+        await reconnects(program)
+    await order.gone(60)
+    assert (program.open_connections, await plane.servers_that_admit(order, login)) == (0, [])
+
+
+@pytest.mark.prove
+@pytest.mark.parametrize("command", ["rotate", "revoke"])
+async def test_repeated_command_closes_the_connections_of_a_server_that_has_caught_up(plane, order, program, command):
+    line = f"c5c3-orders rotate --now {order.workflow_id}"
+    if command == "revoke":
+        line = f"c5c3-orders revoke team-a --plane {plane.ground.namespace}/cp --yes"
+    await plane.is_consistent()
+    await program.reads_secret(plane.secondary)
+    async with plane.lagging(plane.secondary):
+        assert "repeat" in (await plane.shell.run(line)).lower()
+        await reconnects(program)
+    assert "may stay open" not in await plane.shell.run(line)
+    assert program.open_connections == 0
 
 
 async def test_openbao_of_0_4_0_serves_orders_and_keeps_the_name_until_it_is_set_up_again(plane, order):

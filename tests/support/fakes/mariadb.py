@@ -58,6 +58,7 @@ class FakeMariaDB:
 
     locked       the users that cannot log in. They are not among `users`
     connections  they outlast their user and their schema
+    shared       the users with a grant on another schema too
     may_kill     OpenBao's user may close connections
     trespasses   schemas dropped by, or opened to, a party other than their owner
     """
@@ -66,6 +67,7 @@ class FakeMariaDB:
     users: dict[str, tuple[str, str]] = field(default_factory=dict)
     locked: dict[str, tuple[str, str]] = field(default_factory=dict)
     connections: list[Connection] = field(default_factory=list)
+    shared: set[str] = field(default_factory=set)
     may_kill: bool = True
     up: bool = True
     trespasses: list[str] = field(default_factory=list)
@@ -113,6 +115,14 @@ class FakeMariaDB:
         if name in self.users:
             self.locked[name] = self.users.pop(name)
 
+    def _lock_issued(self, by: str, name: str, conditions: str) -> None:
+        spares_shared = "FROM mysql.db WHERE REPLACE(Db, CHAR(92), '')<>" in conditions
+        for user, (schema, order) in list(self.users.items()):
+            if user.startswith("v-order") and schema == name and not (spares_shared and user in self.shared):
+                if order != by:
+                    self.trespasses.append(f"{by} locks a user of {order}")
+                self.lock(by, user)
+
     def _drop_unless_definer(self, by: str, user: str, name: str) -> None:
         if name not in self.schemas or user not in self.schemas[name].definers:
             self._drop_user(by, user)
@@ -148,6 +158,10 @@ class FakeMariaDB:
 
     def _fail_unless_present(self, by: str, name: str, comment: str) -> None:
         if self.comments.get(name) != comment:
+            raise SqlError(_SEVERAL_ROWS)
+
+    def _fail_if_missing(self, by: str, name: str) -> None:
+        if name not in self.schemas:
             raise SqlError(_SEVERAL_ROWS)
 
     def _fail_if_full(self, by: str, name: str) -> None:
@@ -189,11 +203,13 @@ _STATEMENTS: Mapping[str, Callable[..., None]] = {
     r"^SET .*REPLACE\(Db.*?=[^']*'(\w+)'.* IS NOT TRUE\)( AND NOT EXISTS)?": FakeMariaDB._fail_with_users,
     r"^SET .*NOT EXISTS.* User=X'(\w+)'.*account_locked": FakeMariaDB._fail_without_grant,
     r"^SET .* User=X'(\w+)'.*account_locked": FakeMariaDB._fail_with_grant,
+    r"^SET .*NOT EXISTS\(SELECT 1 FROM \S+SCHEMATA WHERE SCHEMA_NAME='(\w+)'\)": FakeMariaDB._fail_if_missing,
     r"^SET .*TABLE_SCHEMA='(\w+)'": FakeMariaDB._fail_if_full,
     r"^CREATE DATABASE IF NOT EXISTS `(\w+)`(?: COLLATE (\w+))?(?:.* COMMENT '([\w-]+)')?": FakeMariaDB._create,
     r"^(SET STATEMENT lock_wait_timeout=1.* FOR )?DROP DATABASE IF EXISTS `(\w+)`": FakeMariaDB._drop,
     r"^CREATE USER '([\w-]+)'": FakeMariaDB._create_user,
     r"^ALTER USER IF EXISTS '([\w-]+)'@'%' ACCOUNT LOCK": FakeMariaDB.lock,
+    r"^\[\"BEGIN NOT ATOMIC FOR u .*?REPLACE\(Db.*?=[^']*'(\w+)'(.*) ACCOUNT LOCK": FakeMariaDB._lock_issued,
     r"^\[\"BEGIN NOT ATOMIC (.*KILL CONNECTION.*)": FakeMariaDB._kill,
     r"^\[\"BEGIN NOT ATOMIC .* IF '([\w-]+)' LIKE .*TABLE_SCHEMA='(\w+)'": FakeMariaDB._drop_unless_definer,
     r"^DROP USER IF EXISTS '([\w-]+)'": FakeMariaDB._drop_user,

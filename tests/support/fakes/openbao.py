@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import Executor, Future
 from contextlib import asynccontextmanager
@@ -14,6 +15,7 @@ from typing import Any, cast
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import Body, OpenBaoConnection
 from activities.clients.openbao.sessions import OpenBao, Session
+from tests.support import clock
 from tests.support.fakes.mariadb import Away, FakeMariaDB, SqlError, order_of
 from workflows.api.openbao import Bao
 
@@ -36,6 +38,7 @@ class FakeOpenBao(OpenBao):
     refuse   the error to raise, by operation
     servers  the address of each session
     members  the servers of a replicated MariaDB to which it has a connection. With `members_hang`, none answers
+    latency  the seconds that each of the product's requests takes. It needs the virtual clock
     """
 
     def __init__(self, mariadb: FakeMariaDB) -> None:
@@ -50,15 +53,18 @@ class FakeOpenBao(OpenBao):
         self.servers: list[Bao] = []
         self.members: list[FakeMariaDB] = []
         self.members_hang = False
+        self.latency = 0.0
         self._users = 0
         self._issued_with: dict[str, Body] = {}
 
     @asynccontextmanager
-    async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Any]:
+    async def session(
+        self, bao: Bao, pair: Mapping[str, bytes], until: float, seconds: float | None = None
+    ) -> AsyncIterator[Any]:
         assert all(pair.get(key) for key in ("ca.crt", "tls.crt", "tls.key"))
         self.servers.append(bao)
         self.record("login")
-        async with super().session(bao, pair, until) as session:
+        async with super().session(bao, pair, until, seconds) as session:
             try:
                 yield _Recorded(session, self)
             finally:
@@ -69,8 +75,8 @@ class FakeOpenBao(OpenBao):
         if operation in self.refuse:
             raise self.refuse[operation]
 
-    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> OpenBaoConnection:
-        connection = _Wire(self, bao, until)
+    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float, seconds: float) -> OpenBaoConnection:
+        connection = _Wire(self, bao, seconds, until)
         connection.login(bao.mount)
         return connection
 
@@ -172,12 +178,17 @@ class _Recorded:
 class _Wire(OpenBaoConnection):
     """The product's connection, with the engine at its other end."""
 
-    def __init__(self, engine: FakeOpenBao, bao: Bao, until: float) -> None:
-        super().__init__(bao, cast(Any, None), "jwt", 30, until)
+    def __init__(self, engine: FakeOpenBao, bao: Bao, seconds: float, until: float) -> None:
+        super().__init__(bao, cast(Any, None), "jwt", seconds, until)
         self._engine = engine
 
     def _answer(self, method: str, path: str, body: Body | None, seconds: float) -> tuple[int, bytes]:
         if not self._engine.up:
             raise ConnectionRefusedError("connection refused")
+        if latency := self._engine.latency:
+            left = min(seconds, self._until - time.monotonic())
+            clock.block(max(0, min(latency, left)))
+            if left < latency:
+                raise TimeoutError("read timed out")
         status, said = self._engine.answer(method, path, body)
         return status, json.dumps(said).encode()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 
 import pytest
@@ -14,7 +15,7 @@ from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
-from workflows.api.kinds import LEASE
+from workflows.api.kinds import DATABASE, LEASE
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase import manifests
 from workflows.mariadbdatabase.delivery import OPEN_CONNECTIONS, live_credential
@@ -51,7 +52,7 @@ async def revoke(story, name):
 
 async def delete(story, name):
     await story.delete(name)
-    await story.ordering.taken_down(story.ref(name))
+    await story.ordering.taken_down(story.ref(name), seconds=700)  # it may wait for a server
     return ""
 
 
@@ -209,3 +210,76 @@ async def test_connection_of_the_order_that_has_claimed_the_schema_since_is_not_
     story.mariadb.connections.append(theirs)
     await delete(story, "two")
     assert story.mariadb.connections == [theirs]
+
+
+async def lose_leases(story, name):
+    """Returns a user of the order for which OpenBao has no lease, as after the restore of a snapshot."""
+    user = await connected(story, name)
+    story.engine.leases.clear()
+    return user
+
+
+@ENDS
+@in_memory(Databases)
+async def test_user_without_a_lease_is_locked_and_its_connection_is_closed(story, end):
+    user = await lose_leases(story, "two")
+    story.mariadb.schemas[SCHEMA].definers.add(user)
+    story.mariadb.users["v-order-neighbor"] = ("another_schema", "another tenant")
+    await end(story, "two")
+    assert (list(story.mariadb.locked), story.mariadb.connections) == ([user], [])
+    assert len(story.mariadb.users) == (2 if end is rotate_now else 1)
+
+
+@in_memory(Databases)
+async def test_deletion_without_the_plane_locks_a_user_without_a_lease(story):
+    await lose_leases(story, "two")
+    await story.world.delete_plane()
+    await delete(story, "two")
+    assert (story.mariadb.users, story.mariadb.connections) == ({}, [])
+
+
+@pytest.mark.parametrize("with_plane", [True, False])
+@in_memory(Databases)
+async def test_user_of_the_order_that_has_claimed_the_schema_since_is_not_locked(story, with_plane):
+    await connected(story, "two")
+    (claim,) = await story.world.leases()
+    taken = {"spec": {"holderIdentity": "MariaDBDatabase:team-b/successor"}}
+    await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], taken)
+    story.mariadb.users["v-order-successor"] = (SCHEMA, "successor")
+    if not with_plane:
+        await story.world.delete_plane()
+    await delete(story, "two")
+    assert list(story.mariadb.users) == ["v-order-successor"]
+
+
+async def database_message(story):
+    return (await story.world.conditions(story.ref("one")))["DatabaseReady"]["message"]
+
+
+@pytest.mark.parametrize("cause", ["its Database is deleted", "it is dropped"])
+@in_memory(Databases)
+async def test_order_reports_for_a_week_that_its_schema_was_created_again_without_its_data(story, cause):
+    await connected(story)
+    await (story.somebody_drops() if cause == "it is dropped" else story.child_is_deleted("one"))
+    await story.ordering.operator.turn()
+    await story.is_resynced()
+    await story.turns(4)
+    assert ready(await story.find("one"))
+    assert "without its data" in await database_message(story)
+    for days, is_reported in ((6, True), (1, False)):
+        await asyncio.sleep(days * 24 * 3600)
+        await story.is_refreshed("one")
+        await story.turns(4)
+        assert ready(await story.find("one"))
+        assert ("without its data" in await database_message(story)) == is_reported
+
+
+@in_memory(Databases)
+async def test_manually_deleted_database_that_has_kept_its_schema_reports_no_loss(story):
+    await connected(story)
+    name = manifests.database_name(story.ref("one"))
+    await story.admin.patch(DATABASE, story.plane, name, {"spec": {"cleanupPolicy": "Skip"}})
+    await story.child_is_deleted("one")
+    await story.turns(6)
+    assert ready(await story.find("one"))
+    assert "without its data" not in await database_message(story)

@@ -232,9 +232,10 @@ async def waits_for(story, name="one"):
     return left
 
 
-async def lose_the_lease_of_an_older_user(story):
-    """Returns that user. The delivered one has a lease."""
+async def lose_the_lease_of_a_shared_user(story):
+    """Returns that user, which must not be locked because it has a grant on another schema too."""
     (older,) = story.mariadb.users
+    story.mariadb.shared.add(older)
     story.engine.leases.clear()
     await story.is_refreshed("one")
     await story.turns(4)
@@ -306,9 +307,9 @@ def test_deletion_without_a_certificate_logs_the_users_and_keeps_the_claim_of_an
 
 
 @in_memory(Databases)
-async def test_user_without_a_lease_holds_the_deletion_until_it_is_dropped(story):
+async def test_shared_user_without_a_lease_blocks_the_deletion_until_it_is_dropped(story):
     await place(story)
-    older = await lose_the_lease_of_an_older_user(story)
+    older = await lose_the_lease_of_a_shared_user(story)
     await story.delete("one")
     await story.turns(3, 200)
     assert "for which OpenBao has no lease" in await waits_for(story)
@@ -318,9 +319,9 @@ async def test_user_without_a_lease_holds_the_deletion_until_it_is_dropped(story
 
 
 @in_memory(Databases)
-async def test_lockout_does_not_report_a_user_without_a_lease_as_ended(story):
+async def test_lockout_does_not_report_a_shared_user_without_a_lease_as_ended(story):
     await place(story)
-    older = await lose_the_lease_of_an_older_user(story)
+    older = await lose_the_lease_of_a_shared_user(story)
     lockout = LockedOut(story)
     (access,) = await lockout.take()
     assert (access.done, access.final, list(story.mariadb.users)) == (False, True, [older])
@@ -330,9 +331,9 @@ async def test_lockout_does_not_report_a_user_without_a_lease_as_ended(story):
 
 
 @in_memory(Databases)
-async def test_revocation_after_a_leak_is_not_confirmed_while_a_user_without_a_lease_is_left(story):
+async def test_revocation_after_a_leak_is_not_confirmed_while_a_shared_user_without_a_lease_is_left(story):
     await place(story)
-    older = await lose_the_lease_of_an_older_user(story)
+    older = await lose_the_lease_of_a_shared_user(story)
     live = await story.find("one")
     leaked = live_credential(live["spec"], live["status"]).name(live["metadata"]["uid"])
     await story.world.annotate(story.ref("one"), ROTATE_NOW, leaked)

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import time
 
 import pytest
 
+from activities.clients.errors import ClusterError, OpenBaoError
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
-from tests.unit.stories.test_database_access import ENDS, connected, delete, play, rotate_now
+from tests.unit.stories.test_database_access import ENDS, connected, delete, play, revoke, rotate_now
 from workflows.api.kinds import CONTROL_PLANE, LEASE, MARIADB
 from workflows.mariadbdatabase.servers import MAY_STAY_OPEN
 
@@ -24,7 +26,8 @@ async def with_replica(story, servers=2):
 
 
 async def is_claimed(story):
-    holders = [lease.get("spec", {}).get("holderIdentity") for lease in await story.world.leases()]
+    claims = [lease for lease in await story.world.leases() if not lease["metadata"]["name"].endswith("-journal")]
+    holders = [lease.get("spec", {}).get("holderIdentity") for lease in claims]
     return story.ref("one").workflow_id in holders
 
 
@@ -134,7 +137,7 @@ async def test_name_is_released_if_the_server_returns_while_mariadb_operator_hol
     replica.up = False
     await story.replica_stops()
     await story.delete("one")
-    await story.turns(4)
+    await story.turns(4, 300)
     assert (story.mariadb.schemas, await is_claimed(story)) == ({}, True)
     replica.up = True
     await story.replica_is_back()
@@ -150,7 +153,7 @@ async def test_schema_without_a_claim_is_claimed_before_mariadb_operator_drops_i
     await story.admin.delete(LEASE, story.plane, claim["metadata"]["name"], claim["metadata"]["uid"])
     replica.up = story.ordering.operator.healthy = False
     await story.delete("one")
-    await story.turns(2)
+    await story.turns(3, 300)
     assert (SCHEMA in story.mariadb.schemas, await is_claimed(story)) == (True, True)
     story.ordering.operator.healthy = True
     await story.rests()
@@ -179,3 +182,116 @@ async def test_order_that_has_never_had_a_login_leaves_no_claim_on_a_foreign_sch
     await story.comes_and_goes("one")
     await story.rests()
     assert await story.world.leases() == []
+
+
+async def waits_for(story):
+    return " ".join((await story.world.torn_down(story.ref("one"))).left)
+
+
+@pytest.mark.parametrize("name", ["one", "two"], ids=["Delete", "Retain"])
+@pytest.mark.parametrize("fault", ["down", "lagging"])
+@in_memory(Databases)
+async def test_deletion_revokes_first_and_then_asks_a_server_until_it_confirms(story, name, fault):
+    replica = await with_replica(story, 3)
+    user = await connected(story, name)
+    replica.users = dict(replica.users)
+    replica.up = fault != "down"
+    await story.delete(name)
+    await story.turns(9, 60)
+    remains = await story.world.torn_down(story.ref(name))
+    assert (remains.left[0].startswith("mariadb-2 to confirm"), remains.retried) == (True, True)
+    assert (story.mariadb.users, story.engine.roles, SCHEMA in story.mariadb.schemas) == ({}, {}, True)
+    assert story.engine.calls.count("revoke") == 2
+
+    replica.connect(user)
+    replica.up = True
+    replica.users = story.mariadb.users
+    await story.turns(3)
+    assert (await story.find(name), replica.connections) == (None, [])
+    assert len(await story.world.leases()) == (name == "two")
+
+
+@in_memory(Databases)
+async def test_wait_for_a_server_lasts_ten_minutes_from_the_revocation(story):
+    replica = await with_replica(story)
+    await connected(story)
+    replica.up = story.engine.up = False
+    await story.delete("one")
+    await story.turns(2, 3600)
+    story.engine.up = True
+    began = time.monotonic()
+    await delete(story, "one")
+    assert 599 <= time.monotonic() - began < 630
+
+
+@in_memory(Databases)
+async def test_wait_does_not_start_again_while_mariadb_operator_blocks_the_deletion(story):
+    replica = await with_replica(story)
+    await connected(story)
+    replica.up = False
+    await story.replica_stops()
+    await story.delete("one")
+    await story.turns(4, 300)
+    assert "to confirm" not in await waits_for(story)
+
+
+@in_memory(Databases)
+async def test_renewal_of_the_client_certificate_does_not_end_the_wait_for_a_server(story):
+    replica = await with_replica(story)
+    await connected(story)
+    replica.up = False
+    await story.delete("one")
+    await story.turns(2)
+    await story.certificate_is_lost("30")
+    await story.turns(6)
+    assert "to confirm" in await waits_for(story)
+    replica.up = True
+    await story.turns(4)
+    assert (await story.find("one"), story.mariadb.schemas, await story.world.leases()) == (None, {}, [])
+
+
+@pytest.mark.parametrize("fault", ["no connection", "KILL is denied", "statements are denied"])
+@in_memory(Databases)
+async def test_server_that_needs_an_administrator_causes_no_wait(story, fault):
+    replica = await with_replica(story)
+    replica.connect(await connected(story, "two"))
+    replica.may_kill = fault != "KILL is denied"
+    if fault == "no connection":
+        story.engine.members.pop()
+    if fault == "statements are denied":
+        story.engine.refuse = dict.fromkeys(("check", "kill"), OpenBaoError("permission denied", 403))
+    await story.delete("two")
+    await story.turns(3)
+    assert await story.find("two") is None
+
+
+@in_memory(Databases)
+async def test_wait_counts_from_the_deletion_if_the_journal_cannot_be_saved(story):
+    replica = await with_replica(story)
+    await connected(story)
+    replica.up = False
+    create = story.admin.create
+
+    async def over_quota(kind, body):
+        if body["metadata"]["name"].endswith("-journal"):
+            raise ClusterError("creating Lease", 403, "Forbidden", "exceeded quota")
+        return await create(kind, body)
+
+    story.admin.create = over_quota
+    await story.delete("one")
+    assert "to confirm" in await waits_for(story)
+    await story.turns(4, 300)
+    assert await story.find("one") is None
+
+
+@pytest.mark.parametrize("end", [rotate_now, revoke])
+@in_memory(Databases)
+async def test_repeated_command_closes_the_connections_of_a_server_that_has_caught_up(story, end):
+    replica = await with_replica(story)
+    user = await connected(story)
+    replica.users = dict(replica.users)
+    assert "repeat `rotate --now` or `revoke`" in await end(story, "one")
+    replica.connect(user)
+    replica.users = story.mariadb.users
+    assert MAY_STAY_OPEN not in await end(story, "one")
+    assert replica.connections == []

@@ -37,7 +37,7 @@ EXPECTED = {
     "KeystoneApplicationCredential": Requests(38, 24, 40),
     "KeystoneService": Requests(64, 24, 41),
     "KeystoneCatalogEntry": Requests(39, 7, 19),
-    "MariaDBDatabase": Requests(38, 14, 28),
+    "MariaDBDatabase": Requests(38, 14, 29),
     "RabbitMQVhost": Requests(38, 20, 29),
 }
 

@@ -1,0 +1,116 @@
+"""Checks on the MariaDB that the delivered user and the schema of a MariaDBDatabase still exist.
+
+A schema that was dropped is created again, empty. The order then looks healthy, so the loss is first recorded on the
+schema's claim, from which the condition reports it.
+"""
+
+from __future__ import annotations
+
+import logging
+from datetime import UTC, datetime
+
+from activities.clients.errors import OpenBaoError
+from activities.clients.openbao.sessions import Session
+from activities.kinds.mariadbdatabase.context import DatabaseContext, read_claim
+from activities.kinds.mariadbdatabase.revocation import refuses_statements
+from activities.projection.guard import WriteGuard
+from workflows.api.kinds import LEASE
+from workflows.mariadbdatabase import credential, manifests, schema, users
+from workflows.mariadbdatabase.credential import ServerReport
+from workflows.reconcile.observed import Seen, fingerprint
+from workflows.reconcile.times import rfc3339
+
+_log = logging.getLogger(__name__)
+
+_CHECK_SECONDS = 1.5
+"""Time limit for looking up a user or a schema. A MariaDB that hangs must not make OpenBao count as slow."""
+_SECONDS_FOR_CHECKS = 12.0
+"""A step with less time than this skips the checks if it has to request a credential, or it might never get to that."""
+
+
+async def ask_server(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> ServerReport:
+    """Checks the delivered user and the schema. A check that fails reports no fault."""
+    if ctx.inputs.order.paused or not user:
+        return ServerReport()
+    dropped_user = ""
+    lost_key = ""
+    try:
+        if credential.new_requests(ctx.order, seen) and _is_short_of_time(ctx):
+            return ServerReport()
+        if await _has_lost_access(ctx, seen, session, user):
+            dropped_user = fingerprint(user)
+        if not (dropped_user and _is_short_of_time(ctx)):
+            lost_key = await _keep_schema(ctx, session)
+    except OpenBaoError as error:
+        _log.info("the delivered user and its schema could not be checked: %s", error, extra=ctx.log)
+    return ServerReport(dropped_user, lost_key)
+
+
+async def schema_lost_at(ctx: DatabaseContext) -> datetime | None:
+    """Returns when the order last found its schema dropped, or None."""
+    if not ctx.inputs.order.status.get("databaseName"):
+        return None
+    claim = await read_claim(ctx, manifests.claim(ctx.order), cached=True)
+    return claim.lost_at if claim else None
+
+
+async def record_loss_if_missing(ctx: DatabaseContext, guard: WriteGuard, session: Session) -> None:
+    """Records the loss if the order has had its schema, and no schema has that name any more."""
+    if not ctx.inputs.order.status.get("databaseName"):
+        return
+    try:
+        exists = await session.run(
+            ctx.checking_role_name, schema.existing(ctx.schema_name, ctx.plane.keystone_namespace)
+        )
+    except OpenBaoError as error:
+        if not refuses_statements(error):
+            raise
+        return
+    if not exists:
+        await _record_loss(ctx, guard)
+
+
+def _is_short_of_time(ctx: DatabaseContext) -> bool:
+    return ctx.guard is not None and ctx.guard.left < _SECONDS_FOR_CHECKS
+
+
+async def _has_lost_access(ctx: DatabaseContext, seen: Seen, session: Session, user: bytes) -> bool:
+    """True if the MariaDB reports that the delivered user has been dropped or locked, or has no grant."""
+    # A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
+    if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
+        return False
+    checking = users.checking(user, ctx.plane.keystone_namespace)
+    return not await session.run(ctx.checking_role_name, checking, _CHECK_SECONDS)
+
+
+async def _keep_schema(ctx: DatabaseContext, session: Session) -> str:
+    """Creates the schema again if it was dropped. Returns the order's key if the schema has another comment.
+
+    mariadb-operator would create it again too, but hours later and without the key.
+    """
+    claim = await read_claim(ctx, manifests.claim(ctx.order), cached=True)
+    if claim is None or claim.holder != ctx.inputs.ref.workflow_id or not claim.key:
+        return ""
+    marked = (ctx.schema_name, claim.key, ctx.plane.keystone_namespace)
+    if await session.run(ctx.checking_role_name, schema.present(*marked), _CHECK_SECONDS):
+        return ""
+    if not await session.run(ctx.checking_role_name, schema.owning(*marked), _CHECK_SECONDS):
+        return claim.key
+    if ctx.guard is None:
+        ctx.note_skipped_write()
+        return ""
+    await _record_loss(ctx, ctx.guard)
+    await ctx.guard.check()
+    if not await session.run(ctx.order.claiming_role_name, schema.claiming(*marked)):
+        return claim.key
+    return ""
+
+
+async def _record_loss(ctx: DatabaseContext, guard: WriteGuard) -> None:
+    """Call it before the schema is created again, because nothing shows the loss afterwards."""
+    loss = f"{ctx.inputs.order.uid}/{rfc3339(datetime.now(UTC))}"
+    await guard.check()
+    change = {"metadata": {"annotations": {manifests.SCHEMA_LOST: loss}}}
+    await ctx.management.patch(LEASE, ctx.plane.namespace, manifests.claim(ctx.order), change)
+    ctx.forget_reads()
+    _log.warning("a dropped schema is created again, without its data", extra={**ctx.log, "schema": ctx.schema_name})
