@@ -22,6 +22,7 @@ from watcher.index.rivals import wanted_names
 from watcher.index.tally import Total
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystone import korc
+from workflows.keystone.resync import probes
 from workflows.reconcile.order import OrderRef, plane_of
 
 _log = logging.getLogger(__name__)
@@ -337,6 +338,8 @@ class EventHandler:
         """True for a live child that its order does not declare. A reconciliation must remove it."""
         if not self._source.is_child or not changes.not_deleted(event.body):
             return False
+        if event.key[1].endswith(probes.SUFFIX):
+            return False  # the inspection removes its own probes
         return not all(self._index.declares(ref, event.key[1]) for ref in event.named)
 
     def _concerned(self, key: Name, named: Iterable[OrderRef]) -> frozenset[OrderRef]:

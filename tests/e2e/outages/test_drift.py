@@ -19,6 +19,7 @@ from tests.support.stack.admins import saved
 from tests.support.stack.bystander import credentials_when_ready, tenant_orders
 from tests.support.stack.databases import ESO, sealed
 from tests.support.stack.kinds import check_removal
+from tests.support.stack.services import account, catalog
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import condition, unique, until
 from tests.support.stack.vhosts import needs_broker, opens
@@ -119,18 +120,19 @@ async def test_fifty_orders_do_not_lock_out_an_admin_whose_password_has_changed(
             await real_stack.keystone.request("PATCH", f"/users/{user['id']}", {"user": {"enabled": True}})
 
 
-async def test_resync_of_an_unchanged_order_costs_few_temporal_actions(real_stack):
+async def test_resync_of_an_unchanged_order_costs_few_temporal_actions(real_stack, register):
     """`-s` prints the figures of docs/measured.md."""
 
     async def actions_once_quiet():
         await asyncio.gather(*(order.quiet() for order in orders))
         return await history.actions(real_stack.stack.ports["temporal-metrics"])
 
-    orders = tenant_orders(real_stack, unique("idle"), "team-a")
+    service = register("idle", catalog=catalog("public", "internal"), account=lambda name: account(name, "member"))
+    orders = [*tenant_orders(real_stack, unique("idle"), "team-a"), service]
     credentials = await credentials_when_ready(orders)
     for order in orders:
-        await order.resync()  # the first one also records the workflow's patches
-    await asyncio.sleep(60)  # an order asks Keystone at most once a minute
+        await order.handle.signal("resync")  # the first one also records the workflow's patches
+    await asyncio.sleep(70)  # an order asks Keystone at most once a minute
     spent, before = {}, await actions_once_quiet()
     for order in orders:
         await order.handle.signal("resync")

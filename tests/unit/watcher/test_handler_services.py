@@ -297,7 +297,8 @@ def test_restored_child_signals_at_once_only_if_it_is_undeclared(house: House, k
     }
     house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", ready(declared))
     house.changed()
-    for known in ("service", "user", "password-v7", "source", "backup", f"role-{role_slug('reader')}"):
+    role = f"role-{role_slug('reader')}"
+    for known in ("service", "user", "password-v7", "source", "backup", role, f"{role}-resync-probe"):
         handler.on_event("ADDED", part(f"{start}{known}", of=service()))
         assert house.changed() == set(), known
     stray = part(f"{start}role-{role_slug('member')}", of=service())

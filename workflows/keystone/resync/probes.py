@@ -23,7 +23,7 @@ from workflows.reconcile.decision import Act, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, fingerprint, reference_to
 from workflows.reconcile.ownership import describe_foreign_child
 
-_SUFFIX = f"-resync{lookup.PROBE}"
+SUFFIX = f"-resync{lookup.PROBE}"
 _STAMP = "c5c3.io/question"
 """Annotation of a probe: identifies its inspection, and the state of the children that are inspected."""
 
@@ -51,7 +51,7 @@ class Reply:
 
 
 def is_probe(child: Child) -> bool:
-    return child.metadata.name.endswith(_SUFFIX)
+    return child.metadata.name.endswith(SUFFIX)
 
 
 def discard(live: Child, seen: Seen, *, failing: bool = False) -> tuple[Write, ...]:
@@ -129,7 +129,7 @@ def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
         return None
     if "filter" in proof["spec"]["import"]:
         # K-ORC hides the error of a search, which may be a refused login. It reports that of an import by id.
-        meta = {**proof["metadata"], "name": children.name(f"cause{_SUFFIX}")}
+        meta = {**proof["metadata"], "name": children.name(f"cause{SUFFIX}")}
         cause = lookup.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
         if failed := _until_reported([cause], children, seen):
             return failed
@@ -191,14 +191,14 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
 def _proof(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
     plane = children.plane
     body = lookup.proof_for(
-        children.name(name + _SUFFIX), lookup.proof_kind(plane), children.marks, plane, plane.cred_ref
+        children.name(name + SUFFIX), lookup.proof_kind(plane), children.marks, plane, plane.cred_ref
     )
     body["metadata"]["annotations"][_STAMP] = stamp
     return body
 
 
 def _import(child: Child, stamp: str, children: Manifests) -> dict[str, Any]:
-    body = lookup.helper(child.kind, child.metadata.name + _SUFFIX, child.metadata.namespace, children.marks)
+    body = lookup.helper(child.kind, child.metadata.name + SUFFIX, child.metadata.namespace, children.marks)
     body["metadata"]["annotations"] = {_STAMP: stamp}
     return lookup.importing(body, children.plane.cred_ref, _identity(child))
 
