@@ -84,11 +84,11 @@ def name_taken(order: DatabaseOrder) -> Decision:
         return refuse(reasons.COLLISION, message)
     message = (
         f"Schema {order.schema_name!r} is taken on the shared MariaDB, by something that this order did not create. It"
-        " is never taken over: order under another databaseName. If a deleted order retained the schema, recreate that"
-        " order under its former name, or have the platform team release the claim by deleting Lease"
-        f" {order.plane.namespace}/{manifests.claim(order)}, and resync this order. A dropped schema's name stays"
-        " claimed too if a server did not confirm that its connections are closed. In that case, release it only after"
-        " OpenBao reaches every server again."
+        " is never taken over: order under another databaseName. If you have retained the schema, recreate its order"
+        " under the same name. If its holder agrees, the platform team can release the claim by deleting Lease"
+        f" {order.plane.namespace}/{manifests.claim(order)}, which names that holder. The holder then cannot get the"
+        " schema back by itself. A dropped schema's name stays claimed too if a server did not confirm that its"
+        " connections are closed. In that case, release it only after OpenBao reaches every server again."
     )
     return refuse(reasons.COLLISION, message)
 

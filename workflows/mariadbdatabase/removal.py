@@ -178,8 +178,9 @@ def describe_awaited(pods: Sequence[str], end: datetime) -> str:
 
 def describe_unchecked(schema_name: str) -> str:
     return (
-        f"the MariaDB to confirm that no issued user of schema {schema_name!r} is left. OpenBao cannot query it; if it"
-        " is gone for good, have the platform team delete its MariaDB object"
+        f"the MariaDB to confirm that no issued user of schema {schema_name!r} is left. OpenBao cannot query it, and"
+        " the worker's log has the cause. Only if the server is gone for good, with the schemas of all tenants, the"
+        " platform team deletes the ControlPlane's MariaDB object"
     )
 
 

@@ -153,10 +153,11 @@ async def naming_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
         namespace = ctx.plane.namespace
         default_is_silent = not error.status and ctx.bao == Bao()
         if default_is_silent and not await stored_bao(ctx.management, ctx.plane.store_ref, namespace):
-            error.args = (
-                f"{await store_fault(ctx, namespace)} It has OpenBao's address: create it with `c5c3-orders openbao"
-                f" setup-eso-tenant {namespace} {STORE_OPTIONS}`. The default address has failed: {error}",
-            )
+            advice = "create it"
+            if ctx.plane.has_default_store:
+                advice += f" with `c5c3-orders openbao setup-eso-tenant {namespace} {STORE_OPTIONS}`"
+            fault = await store_fault(ctx, namespace)
+            error.args = (f"{fault} It has OpenBao's address: {advice}. The default address has failed: {error}",)
         raise
 
 

@@ -40,7 +40,8 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
         progress = await _drop_users(ctx)
     except OpenBaoError as error:
         if lockout.undo:
-            message = f"They may not have been dropped; end them with `c5c3-orders rotate --now`. OpenBao: {error}"
+            command = f"c5c3-orders rotate --now {ctx.inputs.ref.workflow_id}"
+            message = f"They may not have been dropped; revoke them with `{command}`. OpenBao: {error}"
             return impossible(_WHAT, message)
         return pending(_WHAT, f"OpenBao cannot drop them: {error}")
     if lockout.undo and not progress.linger:

@@ -602,7 +602,9 @@
             Run `c5c3-orders doctor`, which tries each cluster, and correct that cluster's Secret in the namespace
             `c5c3-clusters`.
         WaitingForCredentials:
-          meaning: External Secrets has not fetched a database login from OpenBao yet.
+          meaning: >-
+            External Secrets has not fetched a database credential from OpenBao yet, or `rotate --now` is revoking the
+            previous ones.
           who: platform
           help: >-
             If this lasts, read the events of the ExternalSecret that the message names: `kubectl -n {plane_namespace}
