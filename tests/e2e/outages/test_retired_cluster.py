@@ -45,7 +45,7 @@ async def test_retiring_a_running_cluster_revokes_its_credentials(real_stack, ad
     credentials = await credentials_when_ready(orders)
     target = Shell(real_stack, tmp_path, KUBECONFIG=str(kube.kubeconfig(real_stack.stack, "target")))
     async with working_throughout(other):
-        await target.run(DELETE_ORDERS)
+        await target.run(DELETE_ORDERS.replace("edge-1", '"$(kubectl config current-context)"'))
         await admin.run(DEREGISTER)
         await check_removal(real_stack, orders, credentials)
     assert failed(await run(real_stack.stack, "doctor", "-o", "json")) == []
