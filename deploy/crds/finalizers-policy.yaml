@@ -47,7 +47,7 @@ spec:
       message: >-
         removing the finalizer skips this order's teardown, so its credentials stay valid and its resources are left behind.
         If the order is gone, clean up by applying its manifest again, waiting until it has a status, and deleting it.
-        Otherwise "kubectl describe" shows what the deletion waits for
+        If the order still exists, "kubectl describe" shows what its deletion waits for
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

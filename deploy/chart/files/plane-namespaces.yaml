@@ -66,7 +66,7 @@ spec:
         (variables.group == '' ?
         'deleting namespace ' + oldObject.metadata.name + ' would delete the users, projects and services of its orders in Keystone' :
         'deleting the CRD ' + oldObject.metadata.name + ' would delete all objects of that kind, which can destroy the resources of orders') +
-        ', such as those of ' + params.spec.?holderIdentity.orValue('the holder of Lease ' + params.metadata.name) +
+        '. One of the remaining orders is ' + params.spec.?holderIdentity.orValue('the holder of Lease ' + params.metadata.name) +
         '. Delete the orders of its ControlPlane first. To turn this protection off, delete this binding, or set the chart value planes.protectNamespaces to false'
 ---
 # This binding matches no namespace, and stays with the policy when the others go. An API server stops watching Leases for good once no

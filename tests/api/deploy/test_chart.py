@@ -70,7 +70,7 @@ async def test_served_namespace_and_crds_cannot_be_deleted_while_there_are_claim
     await kube.apply(api_stack, "management", [*objects, lease(empty, "cp-probed-login", {}), *policies()])
     try:
         await until(lambda: refusal(served))
-        assert "such as those of KeystoneUser:books/owner" in await refusal(served)
+        assert "One of the remaining orders is KeystoneUser:books/owner" in await refusal(served)
         assert [await refusal(empty), await refusal(unserved)] == ["", ""]
         assert await protected() == CRDS[:2]
 

@@ -13,6 +13,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from activities.clients.errors import ClusterError
 from deploy.local.authority import authority
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.__main__ import main
@@ -93,7 +94,7 @@ def test_new_password_changes_one_key_of_the_secret_and_nothing_in_the_spec(site
 def test_application_credential_is_stored_with_the_control_planes_url_and_not_the_admins(site):
     site.with_secret("password", password="old")
     site.cloud = APPLICATION_CREDENTIAL
-    assert site.update("--credential").exit_code == 0
+    assert "The previous credential stays in key password" in site.update("--credential").stderr
     cloud = yaml.safe_load(site.secret()["clouds.yaml"])["clouds"]["admin"]
     assert (cloud["auth"]["auth_url"], cloud["endpoint_type"]) == (URL, "public")
     assert site.live_spec()["korc"]["adminCredential"]["passwordSecretRef"]["key"] == "clouds.yaml"
@@ -104,6 +105,27 @@ def test_ca_beside_a_clouds_yaml_stays_in_use_with_a_password(site):
     assert site.update("--credential").exit_code == 0
     bundle = site.live_spec()["services"]["keystone"]["external"]["caBundleSecretRef"]
     assert bundle == {"name": "keystone-admin", "key": "cacert"}
+
+
+def test_secret_is_not_changed_if_the_api_server_rejects_the_new_spec(site, monkeypatch):
+    site.with_secret("clouds.yaml", clouds_yaml=DOCUMENT)
+    patch = site.api.patch
+
+    async def rejecting(kind, *arguments, **options):
+        if kind is CONTROL_PLANE:
+            raise ClusterError("patching the ControlPlane", 422, "Invalid", "authURL is too long")
+        return await patch(kind, *arguments, **options)
+
+    monkeypatch.setattr(site.api, "patch", rejecting)
+    assert site.update(f"--auth-url {NEW_URL}").exit_code == 1
+    assert site.secret() == {"clouds.yaml": DOCUMENT}
+
+
+def test_control_plane_without_an_external_keystone_is_not_changed(site):
+    site.spec["services"] = {"keystone": {}}
+    site.with_secret("password", password="old")
+    assert "has no external Keystone" in site.update("--credential").stderr
+    assert site.secret() == {"password": "old"}
 
 
 def test_new_url_replaces_only_that_value_in_the_clouds_yaml(site):

@@ -136,6 +136,10 @@ async def _set_credential(update: _Update, management: Cluster, plane: ControlPl
     if key != old_key:
         update.admin["passwordSecretRef"] = {"name": secret, "key": key}
         await _keep_ca(update, management, plane)
+        complain(
+            f"The previous credential stays in key {old_key} of Secret {plane.namespace}/{secret}. Once the"
+            " ControlPlane is Ready with the new one, revoke it in Keystone and remove that key."
+        )
 
 
 async def _keep_ca(update: _Update, management: Cluster, plane: ControlPlane) -> None:
