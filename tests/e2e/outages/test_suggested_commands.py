@@ -19,7 +19,7 @@ from tests.e2e.outages.test_command_line import a_kind_unserved, a_right_revoked
 from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.services import account, catalog
-from tests.support.stack.shell import Shell
+from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import CP, LEASES, PLANES, Plane, condition, unique, until
 from tests.support.stack.tenants import Tenant
 from tests.support.stack.vhosts import needs_broker
@@ -332,3 +332,24 @@ async def test_selftests_cleanup_deletes_only_its_own_orders_on_the_tested_clust
         printed = await shell.run(f"KUBECONFIG={target} {command} | {{ head -n 1; {release} >/dev/null; cat; }}")
     assert re.findall('"(.*)" deleted', printed) == [name]
     assert await kube.get(real_stack.stack, *users, name) is None
+
+
+async def test_removing_a_leftover_openbao_role_drops_only_its_users(real_stack, ground, tmp_path):
+    shell = Shell(real_stack, tmp_path, **for_openbao(real_stack))
+    left, other = ground.database(unique("left"), policy="Delete"), ground.database(unique("other"), namespace="team-b")
+    for order in (left, other):
+        await (await order.place()).is_ready()
+    credential = await left.delivered()
+    await left.annotate(**{"c5c3.io/paused": "true"})
+    await left.delete()
+    await kube.patch(
+        real_stack.stack, "management", left.resource, left.namespace, left.name, {"metadata": {"finalizers": None}}
+    )
+    found = await printed_json(shell, f"c5c3-orders audit --plane {ground.namespace}/{ground.name}")
+    remedies = {each["text"]: each["remedy"] for each in found["findings"]}
+    assert await left.logs_in(credential)
+
+    await shell.run(command_in(remedy_for(remedies, f"role {left.role} in OpenBao"), "bao"))
+    assert (await left.logs_in(credential), await ground.role(left.role)) == (False, None)
+    assert await other.logs_in(await other.delivered())
+    await (await left.place()).is_ready(120)

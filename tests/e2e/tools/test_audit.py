@@ -97,10 +97,7 @@ async def test_audit_finds_each_manual_change_and_its_remedy_works(real_stack, t
     found.remove(stolen)
     for each in (stolen, *reversed(found)):  # the first remedy runs while its user is still disabled
         command = re.sub(r"^[A-Z].*?: ", "", each["remedy"])
-        if command.startswith("bao "):  # the stack has no such command on its path
-            await asyncio.to_thread(bao.delete, f"kv-v2/metadata/{command.split()[-1]}")
-        else:
-            await shell.run(f"export OS_CLOUD=admin; {command}")
+        await shell.run(f"export OS_CLOUD=admin; {command}")
     await until(lambda: findings(shell, "audited"), lambda left: not left)
     await keystone.delete("groups", group["id"])
     await keystone.delete("projects", foreign["id"])

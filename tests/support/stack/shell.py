@@ -34,7 +34,7 @@ class Shell:
 
     def __init__(self, stage: Stage, home: Path, **variables: str) -> None:
         write_command(home)
-        tools = [home / "c5c3-orders", kube.tool("kubectl"), kube.tool("temporal")]
+        tools = [home / "c5c3-orders", kube.tool("kubectl"), kube.tool("temporal"), openbao.program()]
         tools.append(stage.stack.folder / "bin" / "openstack")
         self._environment = {
             "PATH": os.pathsep.join([*(str(tool.parent) for tool in tools), "/usr/local/bin", "/usr/bin", "/bin"]),

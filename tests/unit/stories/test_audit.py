@@ -245,7 +245,7 @@ async def test_audit_judges_ownership_like_the_steps_and_names_the_stores_mount(
     lost = f"openstack/keystone/{story.tenant}/lost/service-accounts/credentials"
     story.backups.bao[lost] = {}
     story.registered.eso.bao.clear()
-    missing, backup, secret = (await story.audit()).findings
+    missing, secret, backup = (await story.audit()).findings
     assert (missing.problem, missing.order) == (Problem.MISSING, story.service.workflow_id)
     assert backup.remedy.endswith(f"another management cluster: bao kv metadata delete -mount=secrets {lost}")
     assert f"Secret {story.plane}/any" in secret.text
