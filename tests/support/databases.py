@@ -164,7 +164,7 @@ class Ordering:
 
     @asynccontextmanager
     async def neighbours(self, *, database: bool = True, external: bool = True) -> AsyncIterator[None]:
-        """Runs cert-manager, mariadb-operator and External Secrets until the block ends."""
+        """Runs cert-manager, mariadb-operator and External Secrets. Without `external`, nothing is fetched."""
 
         async def play() -> None:
             began = time.monotonic()
@@ -173,8 +173,7 @@ class Ordering:
                     await self.certificate()
                     if database:
                         await self.operator.turn()
-                    if external:
-                        await self.eso.turn()
+                    await (self.eso.turn() if external else self.eso.release_deleted())
                 await pause(began)
 
         playing = asyncio.create_task(play())

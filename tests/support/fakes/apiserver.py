@@ -271,15 +271,20 @@ class FakeApiServer(Cluster):
     def collect(self) -> None:
         """One round of garbage collection.
 
-        Objects that lost all owners are deleted. In a foreground deletion, blocking dependents go before their owner
-        (Kubernetes, pkg/controller/garbagecollector/garbagecollector.go).
+        Objects that lost all owners are deleted, and the others lose their references to missing owners. In a
+        foreground deletion, blocking dependents go before their owner (Kubernetes,
+        pkg/controller/garbagecollector/garbagecollector.go).
         """
         alive = {live["metadata"]["uid"]: live["metadata"] for live in self.objects.values()}
         blocking = set[str]()
         for place, live in list(self.objects.items()):
             owners = live["metadata"].get("ownerReferences") or []
-            if owners and not any(owner["uid"] in alive for owner in owners):
+            existing = [owner for owner in owners if owner["uid"] in alive]
+            if owners and not existing:
                 self._delete(place, {})
+            elif existing != owners:
+                meta = {**live["metadata"], "ownerReferences": existing}
+                self._store(place, {**live, "metadata": meta}, ("collector", "Update"))
             for owner in owners:
                 going = "foregroundDeletion" in (alive.get(owner["uid"], {}).get("finalizers") or [])
                 if going and owner.get("blockOwnerDeletion"):

@@ -173,6 +173,12 @@ class FakeExternalSecrets:
         for live in (await self.cluster.list(EXTERNAL_SECRET, self.namespace))["items"]:
             await self._answer_fetch(live)
 
+    async def release_deleted(self) -> None:
+        """Lets deleted ExternalSecrets go, and fetches nothing."""
+        for live in (await self.cluster.list(EXTERNAL_SECRET, self.namespace))["items"]:
+            if "deletionTimestamp" in live["metadata"]:
+                await self._answer_fetch(live)
+
     async def _answer_push(self, live: Object) -> None:
         meta = live["metadata"]
         if meta.get("deletionTimestamp"):

@@ -74,6 +74,8 @@ async def test_orphaned_children_are_locked_out_and_undo_restores_no_old_login(s
     for ref in story.refs("one"):
         await story.strip(ref)
     story.abandoned.add(story.part("one", "role"))
+    for part in ("user", "credential"):  # the Secrets outlive their orders, and would count as delivered again
+        del story.admin.objects["secrets", story.tenant, f"one-{part}-credentials"]
     story.admin.collect()
     lockout = LockedOut(story)
     assert all_done(await lockout.take())

@@ -9,6 +9,7 @@ import pytest
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, story_test
 from tests.unit.stories.test_rotation import KINDS, account, generation, holder, logs_in, rotate
+from workflows.api.kinds import SECRET
 from workflows.delivery.expiry import Expiry, expiry_of
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -91,7 +92,7 @@ async def test_expired_credential_is_reported_until_its_successor_is_delivered(s
     first = await expiry(story, ref)
     await story.edit(story.part("one", "user"), rotation={"interval": "0s"})  # a due password would come first
     await story.turns(2, 1)
-    seal_openbao(story)
+    await story.admin.patch(SECRET, story.tenant, f"{ref.name}-credentials", {"immutable": True})
     await story.turns(1, 32 * DAY)
     await story.turns(40, 1)
     assert await generation(story, ref) == 2
