@@ -32,13 +32,13 @@ class Requests(NamedTuple):
 
 EXPECTED = {
     "KeystoneProject": Requests(14, 5, 16),
-    "KeystoneUser": Requests(29, 14, 23),
+    "KeystoneUser": Requests(29, 13, 23),
     "KeystoneRoleAssignment": Requests(21, 12, 26),
-    "KeystoneApplicationCredential": Requests(38, 24, 40),
-    "KeystoneService": Requests(64, 24, 41),
+    "KeystoneApplicationCredential": Requests(38, 23, 40),
+    "KeystoneService": Requests(64, 23, 41),
     "KeystoneCatalogEntry": Requests(39, 7, 19),
-    "MariaDBDatabase": Requests(38, 14, 29),
-    "RabbitMQVhost": Requests(38, 20, 29),
+    "MariaDBDatabase": Requests(38, 13, 29),
+    "RabbitMQVhost": Requests(38, 19, 29),
 }
 
 
@@ -168,7 +168,7 @@ def test_a_team_that_is_applied_and_deleted_together_sends_the_expected_number_o
         return until_ready, until_deleted
 
     phases = clock.run(play())
-    assert tuple(map(len, phases)) == (118, 123), "\n\n".join("\n".join(sent) for sent in phases)
+    assert tuple(map(len, phases)) == (117, 123), "\n\n".join("\n".join(sent) for sent in phases)
 
 
 def test_every_kind_with_a_teardown_has_an_expected_number_of_requests():
