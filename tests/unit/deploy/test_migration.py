@@ -64,7 +64,7 @@ def test_values_for_a_cluster_without_cobaltcore_keep_backup_and_ports_on(helm):
     assert_backup_and_ports_are_on(named(helm.render(PRODUCT, kept)))
 
 
-def test_way_back_deletes_our_policy_and_only_the_claims_of_every_plane(tmp_path):
+def test_way_back_deletes_our_policies_and_only_the_claims_of_every_plane(tmp_path):
     first, second = (claim_name(plane, "User", "Default", "shop") for plane in ("first/cp", "second/cp"))
     leases = {
         "first": [first, "c5c3.openstack.c5c3.io", "my-c5c3-claim-x", "c5c3-claim-x-0b1c2d3e-database-unrevoked"],
@@ -83,9 +83,9 @@ def test_way_back_deletes_our_policy_and_only_the_claims_of_every_plane(tmp_path
     applied = [
         one for file in (DEPLOY / "crds").glob("*.yaml") for one in yaml.load_all(file.read_text(), yaml.CSafeLoader)
     ]
-    (policy,) = {one["metadata"]["name"] for one in applied if one["kind"].startswith("ValidatingAdmission")}
+    policies = sorted({one["metadata"]["name"] for one in applied if one["kind"].startswith("ValidatingAdmission")})
     assert printed.splitlines() == [
-        f"delete validatingadmissionpolicybinding,validatingadmissionpolicy {policy} --ignore-not-found",
+        f"delete validatingadmissionpolicybinding,validatingadmissionpolicy {' '.join(policies)} --ignore-not-found",
         f"-n first delete lease.coordination.k8s.io/{first}",
         f"-n second delete lease.coordination.k8s.io/{second}",
     ]

@@ -26,7 +26,7 @@ FREE = {
     "global", "imagePullSecrets", "annotations", "labels", "resources", "metricsFrom", "extraEnv", "extraVolumes",
     "extraVolumeMounts", "podAnnotations", "podLabels", "nodeSelector", "tolerations", "affinity", "priorityClassName",
     "peopleRoles", "serveCredentialRotations", "commonLabels", "topologySpreadConstraints", "standalone", "ui",
-    "resync", "acceptedRoles", "acceptedTrustees",
+    "resync", "acceptedRoles", "acceptedTrustees", "protectFinalizers",
 }  # fmt: skip
 """Values that may be null, because they are only copied, have a default in their template, or serve one mode."""
 LIMITS = {"minimum": "minimum", "maximum": "maximum", "exclusiveMinimum": "exclusiveMinimum"}
