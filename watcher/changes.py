@@ -13,8 +13,9 @@ from typing import Any
 
 from activities.clients.kube.cluster import Object
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, NOT_REPORTED, is_paused
-from workflows.keystone import findings, korc
+from workflows.keystone import korc
 from workflows.keystone.provision.adoption import INTERIM, KEYSTONE_ID
+from workflows.keystone.resync.rejection import reports_rejected_admin
 from workflows.logins import refusal
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.times import seconds
@@ -237,7 +238,7 @@ def rejections(body: Object) -> frozenset[str]:
     """Returns which credentials an order reports as rejected by Keystone. A Ready order can report them too."""
     status = {"conditions": raw_conditions(body) if not_deleted(body) else ()}
     rejected = set()
-    if findings.reports_rejected_admin(status):
+    if reports_rejected_admin(status):
         rejected.add(ADMIN_REJECTED)
     if refusal.is_reported(status):
         rejected.add(PASSWORD_REJECTED)

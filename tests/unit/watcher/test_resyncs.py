@@ -18,12 +18,13 @@ from watcher.queue.resyncs import PeriodicResyncs
 from watcher.queue.signals import NotAccepted
 from workflows.api import kinds
 from workflows.keystone import findings
+from workflows.keystone.resync.rejection import describe_rejected_admin
 from workflows.logins import refusal
 from workflows.reconcile.times import rfc3339
 from workflows.registry import with_planes
 
 PERIOD = 3600
-REJECTED = findings.describe_rejected_admin("401", "openstack/cp")
+REJECTED = describe_rejected_admin("401", "openstack/cp")
 
 
 @pytest.fixture(autouse=True)

@@ -24,6 +24,7 @@ from workflows.keystone import findings, korc, lookup
 from workflows.keystone.provision import adoption
 from workflows.keystone.resync import messages, probes, record
 from workflows.keystone.resync.probes import Reply
+from workflows.keystone.resync.rejection import describe_rejected_admin
 from workflows.reconcile import pace
 from workflows.reconcile.decision import Write
 from workflows.reconcile.inspecting import Inspecting, InspectionState
@@ -139,7 +140,7 @@ class Inquiry:
         remarks = []
         cause = state.failure.rstrip(".")
         if state.refused:
-            remarks.append(findings.describe_rejected_admin(cause, self.children.plane.key))
+            remarks.append(describe_rejected_admin(cause, self.children.plane.key))
         elif state.failure:
             remarks.append(f"The last resync has no whole answer from Keystone, and is repeated ({cause}).")
         if state.wanted and not state.id and due_at is not None:

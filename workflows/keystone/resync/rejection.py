@@ -1,0 +1,25 @@
+"""The message of a resync that Keystone has answered by rejecting the admin. The watcher reads it back."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from workflows.keystone.findings import UNCHECKED
+
+_ADMIN_REJECTED = "Keystone refuses the plane's admin"
+
+
+def describe_rejected_admin(cause: str, plane: str) -> str:
+    """Returns the beginning of the message of `UNCHECKED` after Keystone has rejected the admin's credential."""
+    return (
+        f"{_ADMIN_REJECTED} ({cause}). It is not asked again before the next resync; check ControlPlane {plane} first."
+    )
+
+
+def reports_rejected_admin(status: Mapping[str, Any]) -> bool:
+    """True if the last resync of an order with this status has failed because Keystone rejected the admin."""
+    return any(
+        condition.get("reason") == UNCHECKED and condition.get("message", "").startswith(_ADMIN_REJECTED)
+        for condition in status.get("conditions") or ()
+    )
