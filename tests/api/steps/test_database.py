@@ -604,6 +604,7 @@ async def test_database_is_created_on_the_cluster_and_in_the_namespace_of_keysto
     await ordering.delete(ref)
     while await ordering.find(ref) is not None:
         await ordering.world.torn_down(ref)
+        await ordering.eso.release_deleted()
     assert not await made()
 
 
@@ -914,6 +915,7 @@ async def test_without_the_plane_teardown_uses_cobaltcores_default_openbao_addre
     assert ordering.openbao.servers[-1].server == "https://openbao.shared-services.svc:8200"
     assert "OpenBao gave no answer" in caplog.text
     assert await ordering.secret(ref) is None
+    await ordering.eso.release_deleted()
     assert await ordering.admin.get(EXTERNAL_SECRET, ordering.world.plane_ns, manifests.credentials_name(ref)) is None
 
 

@@ -109,6 +109,7 @@ async def test_without_the_plane_teardown_deletes_the_children_and_releases_the_
     registered.through(None)
     assert (await registered.world.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
+    await registered.eso.release_deleted()
     for kind, item in await registered.children():
         assert item["metadata"].get("deletionTimestamp") or kind == "Lease", item["metadata"]["name"]
 
@@ -128,6 +129,7 @@ async def test_without_plane_and_secret_store_the_push_secret_is_deleted_with_de
     # The fake External Secrets is not running, so it holds the object as it would without a store.
     assert (await registered.world.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
+    await registered.eso.release_deleted()
     push, fetch = await registered.delivery(ref)
     assert fetch is None
     assert push is not None

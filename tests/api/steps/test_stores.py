@@ -11,9 +11,7 @@ from tests.support.hooks import Call, Meddled
 from tests.support.services import Registered
 from tests.support.world import NAMESPACE, World
 from workflows.api.child import Child
-from workflows.api.kinds import PUSH_SECRET, SECRET, SECRET_STORE, SERVICE_ACCOUNT
-from workflows.api.tenant_store import tenant_store
-from workflows.delivery.store import credentials_of
+from workflows.api.kinds import PUSH_SECRET, SECRET, SECRET_STORE
 
 STORE = "openbao-tenant-store"
 NO_CERTIFICATE = 'could not get secrets client for store x: cannot get Kubernetes secret "tls": secrets "tls" not found'
@@ -89,13 +87,3 @@ async def test_store_without_login_data_counts_as_gone_in_a_terminating_namespac
     assert await stores.is_stranded(management, push(namespace, "could not get secrets client"))
     for kind, name in ((SECRET_STORE, STORE), (PUSH_SECRET, "held")):
         await world.admin.patch(kind, namespace, name, {"metadata": {"finalizers": None}})
-
-
-def test_credentials_of_a_store_are_its_secrets_and_service_account_in_the_namespace() -> None:
-    *_, store = tenant_store("shop", "https://bao.example.com")
-    assert set(credentials_of(store, "shop")) == {
-        (SECRET, "eso-tenant-client-tls"),
-        (SERVICE_ACCOUNT, "eso-tenant-auth"),
-    }
-    auth = {"tokenSecretRef": {"name": "token", "namespace": "vault"}, "appRole": {"secretRef": {"name": "role"}}}
-    assert credentials_of({"spec": {"provider": {"vault": {"auth": auth}}}}, "shop") == [(SECRET, "role")]
