@@ -353,7 +353,8 @@ class Story:
     # -- time passes ----------------------------------------------------------------------------------------------
 
     async def begins(self) -> None:
-        if await self.admin.get(NAMESPACE, None, self.tenant) is None:
+        # A real server has the namespace already.
+        if not isinstance(self.admin, RealServer) and await self.admin.get(NAMESPACE, None, self.tenant) is None:
             await self.admin.create(NAMESPACE, {"metadata": {"name": self.tenant}})
         await self.registered.plane()
         await self.world.assign("")
