@@ -63,7 +63,7 @@ async def test_explain_shows_an_orders_children_and_reconciliations(scene: Scene
     held = await scene.run("explain", "KeystoneProject", place_of(scene.held))
     assert "being deleted" in held.out
     assert "KeystoneProjectTeardown" in held.out
-    assert "Delete the listed orders" in held.out.partition("What to do")[2]
+    assert "delete the listed orders" in held.out.partition("What to do")[2]
 
     afar = await scene.run("explain", "KeystoneProject", place_of(scene.afar))
     assert scene.afar.child in afar.line("Project", "ready")
