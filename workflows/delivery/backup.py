@@ -20,7 +20,7 @@ from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import Condition, is_true
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, decide_declared
-from workflows.delivery import secret
+from workflows.delivery import pending, secret
 from workflows.delivery.external_secrets import push_spec, ready_detail, source_deleted
 from workflows.delivery.secret import WantedSecret, decide_secret, delivered_secret
 from workflows.reconcile.decision import Act, Decision, Write, annotate, patch, write
@@ -35,9 +35,6 @@ DELIVERED = "Delivered"
 BACKUP_NOT_SYNCED = "BackupNotSynced"
 DELIVERY_REFUSED = secret.DELIVERY_REFUSED
 DELIVERY_ERROR = "DeliveryError"
-
-_BACKUP_PENDING = "c5c3.io/backup-pending"
-_WITHOUT_BACKUP = "has the current credential, which has no backup yet."
 
 
 @dataclass(frozen=True)
@@ -118,14 +115,14 @@ def decide_delivery(delivery: Delivery, seen: Seen) -> Decision:
     if decision := _check_secret(delivery, seen):
         return decision
     if _is_backup_pending(delivery, seen):
-        removal = patch(delivery.source, {"metadata": {"annotations": {_BACKUP_PENDING: None}}})
+        removal = patch(delivery.source, {"metadata": {"annotations": {pending.ANNOTATION: None}}})
         return replace(_delivered(delivery), writes=(removal,))
     return _delivered(delivery)
 
 
 def lacks_only_backup(condition: Condition) -> bool:
     """True if the condition reports that the current credential was delivered before its backup."""
-    return condition.reason == BACKUP_NOT_SYNCED and _WITHOUT_BACKUP in condition.message
+    return condition.reason == BACKUP_NOT_SYNCED and pending.REMARK in condition.message
 
 
 def _before_backup(delivery: Delivery, unsynced: Decision, seen: Seen) -> Decision:
@@ -135,10 +132,10 @@ def _before_backup(delivery: Delivery, unsynced: Decision, seen: Seen) -> Decisi
     if not _is_backup_pending(delivery, seen):
         if delivery.deadline is None or seen.now < delivery.deadline:
             return replace(unsynced, verdict=unsynced.verdict.model_copy(update={"until": delivery.deadline}))
-        return replace(unsynced, writes=(annotate(delivery.source, _BACKUP_PENDING, "true"),))
+        return replace(unsynced, writes=(annotate(delivery.source, pending.ANNOTATION, "true"),))
     if decision := _check_secret(delivery, seen):
         return decision
-    message = f"{mention(delivery.delivered)} {_WITHOUT_BACKUP} {unsynced.verdict.message}"
+    message = f"{mention(delivery.delivered)} {pending.REMARK} {unsynced.verdict.message}"
     verdict = unsynced.verdict.model_copy(update={"message": message})
     return replace(unsynced, verdict=verdict, fields=_delivered(delivery).fields)
 
@@ -146,7 +143,7 @@ def _before_backup(delivery: Delivery, unsynced: Decision, seen: Seen) -> Decisi
 def _is_backup_pending(delivery: Delivery, seen: Seen) -> bool:
     """True if a delivery has skipped its backup, and no backup has succeeded since."""
     live = seen.of(delivery.source)
-    return live is not None and _BACKUP_PENDING in live.metadata.annotations
+    return live is not None and pending.ANNOTATION in live.metadata.annotations
 
 
 def _check_source(delivery: Delivery, seen: Seen) -> Decision | None:
