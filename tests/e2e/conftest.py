@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.stack.bystander import bystander
 from tests.support.stack.databases import estate
 from tests.support.stack.entries import catalog_entries
 from tests.support.stack.scene import staged
@@ -35,3 +36,10 @@ async def entries(real_stack):
 async def scene(real_stack):
     async with staged(real_stack) as made:
         yield made
+
+
+@pytest.fixture(scope="module")
+async def other_tenant(real_stack):
+    """The credentials of a second tenant, which a procedure must leave working."""
+    async with bystander(real_stack) as credentials:
+        yield credentials

@@ -15,7 +15,7 @@ from tests import ROOT
 from tests.support.command_line import found, run
 from tests.support.deploy.installed import ASSIGNED, installed
 from tests.support.pages import blocks_under, commands_under
-from tests.support.stack.bystander import accepted, bystander, credentials_when_ready, tenant_orders, working_throughout
+from tests.support.stack.bystander import accepted, credentials_when_ready, tenant_orders, working_throughout
 from tests.support.stack.databases import Database, sealed
 from tests.support.stack.kinds import check_removal
 from tests.support.stack.people import editor
@@ -30,12 +30,6 @@ pytestmark = pytest.mark.timeout(1500)
 DOCS = ROOT / "docs"
 PAGE = DOCS / "how-to" / "deletions.md"
 BOOKS = "books"
-
-
-@pytest.fixture(scope="module")
-async def other(real_stack):
-    async with bystander(real_stack) as credentials:
-        yield credentials
 
 
 @pytest.fixture
@@ -75,7 +69,9 @@ async def force_delete(shell, namespace):
     await shell.run(f"kubectl replace --raw /api/v1/namespaces/{namespace}/finalize -f -", body)
 
 
-async def test_namespace_that_is_force_deleted_during_a_keystone_outage_loses_all_access(real_stack, admin, other):
+async def test_namespace_that_is_force_deleted_during_a_keystone_outage_loses_all_access(
+    real_stack, admin, other_tenant
+):
     name = unique("forced")
     await kube.apply(real_stack.stack, "management", tenant_store(BOOKS, openbao.url(real_stack.stack)))
     service = Service(real_stack, f"{name}-api", BOOKS, CP, catalog("public"), account(f"{name}-api", "member"))
@@ -89,7 +85,7 @@ async def test_namespace_that_is_force_deleted_during_a_keystone_outage_loses_al
         await force_delete(admin, BOOKS)
         assert await kube.get(real_stack.stack, "management", "namespaces", None, BOOKS) is None
 
-    async with working_throughout(other):
+    async with working_throughout(other_tenant):
         await until(partial(accepted, credentials), lambda working: not working)
         for read in (real_stack.keystone.users, real_stack.keystone.projects):
             await until(partial(read, name=name), lambda rows: not rows)
@@ -103,7 +99,9 @@ async def test_namespace_that_is_force_deleted_during_a_keystone_outage_loses_al
         await check_removal(real_stack, orders, credentials)
 
 
-async def test_orders_that_a_forced_deletion_has_missed_are_reported_and_can_be_torn_down(real_stack, admin, other):
+async def test_orders_that_a_forced_deletion_has_missed_are_reported_and_can_be_torn_down(
+    real_stack, admin, other_tenant
+):
     user = Tenant(real_stack, unique("missed"), BOOKS).user
     credentials = await credentials_when_ready([user])
     async with real_stack.without("controllers-management"):
@@ -111,17 +109,17 @@ async def test_orders_that_a_forced_deletion_has_missed_are_reported_and_can_be_
         await force_delete(admin, BOOKS)
     finding = found(await run(real_stack.stack, "doctor", "-o", "json"), "namespace books was force-deleted")
     assert "credentials are still valid" in finding["text"]
-    async with working_throughout(other):
+    async with working_throughout(other_tenant):
         await admin.run(finding["remedy"].partition("run: ")[2])
         await check_removal(real_stack, [user], credentials)
 
 
-async def test_namespace_with_a_paused_order_terminates_after_the_documented_steps(real_stack, admin, other):
+async def test_namespace_with_a_paused_order_terminates_after_the_documented_steps(real_stack, admin, other_tenant):
     listing, unpause = commands_under(PAGE, "Namespace stuck in Terminating")
     orders = await new_team(real_stack, admin)
     user = orders["KeystoneUser"]
     password = await user.delivered()
-    async with working_throughout(other):
+    async with working_throughout(other_tenant):
         await admin.run("c5c3-orders pause ksuser/books-owner -n books && kubectl delete namespace books --wait=false")
         await user.wait_for_message("Ready", "Deletion waits")
         assert "Paused" in await admin.run(listing)
@@ -138,7 +136,7 @@ async def test_namespace_with_a_paused_order_terminates_after_the_documented_ste
     ],
 )
 async def test_tenant_undoes_a_blocked_deletion_and_keeps_ids_and_credentials(
-    real_stack, admin, other, tmp_path, kind, blocked, blocker
+    real_stack, admin, other_tenant, tmp_path, kind, blocked, blocker
 ):
     steps = "\n".join(commands_under(PAGE, "Undo a blocked deletion"))
     steps = steps.replace("ksrole/books-owner-member", blocker).replace("ksuser/books-owner", blocked)
@@ -149,7 +147,7 @@ async def test_tenant_undoes_a_blocked_deletion_and_keeps_ids_and_credentials(
         own = [
             (orders[each], await orders[each].delivered()) for each in orders if each.endswith(("User", "Credential"))
         ]
-        async with working_throughout([*other, *own]):
+        async with working_throughout([*other_tenant, *own]):
             # Argo CD deletes in the foreground.
             await tenant.run(f"kubectl -n books delete {blocked} --cascade=foreground --wait=false")
             await orders[kind].wait_for_message("Ready", "you can undo it")
@@ -193,7 +191,7 @@ async def test_renaming_the_user_in_argo_cds_order_and_reverting_it_keeps_the_us
 
 
 async def test_removed_finalizer_gives_a_warning_and_the_doctors_advice_revokes_the_password(
-    real_stack, admin, other, tmp_path
+    real_stack, admin, other_tenant, tmp_path
 ):
     (database,) = [order for order in tenant_orders(real_stack, unique("left"), BOOKS) if isinstance(order, Database)]
     credentials = await credentials_when_ready([database])
@@ -209,12 +207,12 @@ async def test_removed_finalizer_gives_a_warning_and_the_doctors_advice_revokes_
     assert finding["remedy"].endswith("c5c3-orders revoke books")
     assert "kubectl" not in finding["remedy"]
     assert await accepted(credentials)
-    async with working_throughout(other):
+    async with working_throughout(other_tenant):
         await admin.run("\n".join(["cd", *commands_under(PAGE, "Clean up after a removed finalizer")]))
         await check_removal(real_stack, [database], credentials)
 
 
-async def test_runbook_releases_a_database_without_openbao_and_locks_only_its_users(real_stack, admin, other):
+async def test_runbook_releases_a_database_without_openbao_and_locks_only_its_users(real_stack, admin, other_tenant):
     (database,) = [
         order for order in tenant_orders(real_stack, unique("lost"), "team-a") if isinstance(order, Database)
     ]
@@ -225,7 +223,7 @@ async def test_runbook_releases_a_database_without_openbao_and_locks_only_its_us
     async def sql(statement):
         return await asyncio.to_thread(mariadb.execute, real_stack.stack, (statement, ()))
 
-    async with working_throughout(other), sealed(real_stack):
+    async with working_throughout(other_tenant), sealed(real_stack):
         await database.delete()
         await until(database.live, lambda live: "OpenBao" in condition(live, "Ready").get("message", ""))
         for (user,) in await sql(query.text.replace("invoices", database.effective)):
@@ -236,10 +234,12 @@ async def test_runbook_releases_a_database_without_openbao_and_locks_only_its_us
     await asyncio.to_thread(database.estate.bao.delete, f"database/mariadb/roles/{database.role}")
 
 
-async def test_namespace_on_a_target_cluster_terminates_with_a_temporary_binding(real_stack, helm, other, tmp_path):
+async def test_namespace_on_a_target_cluster_terminates_with_a_temporary_binding(
+    real_stack, helm, other_tenant, tmp_path
+):
     (bind,) = commands_under(PAGE, "On a target cluster")
     target = Shell(real_stack, tmp_path, KUBECONFIG=str(kube.kubeconfig(real_stack.stack, "target")))
-    async with installed(real_stack, helm, tmp_path), working_throughout(other):
+    async with installed(real_stack, helm, tmp_path), working_throughout(other_tenant):
         orders = Tenant(real_stack, unique("edge"), ASSIGNED, "target").orders
         credentials = await credentials_when_ready(orders)
         await target.run(f"kubectl delete namespace {ASSIGNED} --wait=false")

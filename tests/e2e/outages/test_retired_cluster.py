@@ -11,7 +11,7 @@ from deploy.local.parts import mariadb, rabbitmq
 from tests import ROOT
 from tests.support.command_line import failed, found, run
 from tests.support.pages import commands_under
-from tests.support.stack.bystander import accepted, bystander, credentials_when_ready, tenant_orders, working_throughout
+from tests.support.stack.bystander import accepted, credentials_when_ready, tenant_orders, working_throughout
 from tests.support.stack.kinds import check_removal, kind_of
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, PLANES, unique
@@ -24,12 +24,6 @@ DELETE_ORDERS, DEREGISTER, _ = commands_under(PAGE, "Retire a cluster")
 REVOKE, CLEAN_UP, FORGET = commands_under(PAGE, "If the cluster is already gone")
 
 
-@pytest.fixture(scope="module")
-async def other(real_stack):
-    async with bystander(real_stack) as credentials:
-        yield credentials
-
-
 @pytest.fixture
 async def admin(real_stack, tmp_path):
     """An administrator's shell. The cluster is registered and assigned again afterward."""
@@ -40,25 +34,25 @@ async def admin(real_stack, tmp_path):
     await real_stack.start("operator")
 
 
-async def test_retiring_a_running_cluster_revokes_its_credentials(real_stack, admin, other, tmp_path):
+async def test_retiring_a_running_cluster_revokes_its_credentials(real_stack, admin, other_tenant, tmp_path):
     orders = tenant_orders(real_stack, unique("retired"), "team-a", "target")
     credentials = await credentials_when_ready(orders)
     target = Shell(real_stack, tmp_path, KUBECONFIG=str(kube.kubeconfig(real_stack.stack, "target")))
-    async with working_throughout(other):
+    async with working_throughout(other_tenant):
         await target.run(DELETE_ORDERS.replace("edge-1", '"$(kubectl config current-context)"'))
         await admin.run(DEREGISTER)
         await check_removal(real_stack, orders, credentials)
     assert failed(await run(real_stack.stack, "doctor", "-o", "json")) == []
 
 
-async def test_retiring_a_lost_cluster_revokes_its_credentials_and_keeps_its_data(real_stack, admin, other):
+async def test_retiring_a_lost_cluster_revokes_its_credentials_and_keeps_its_data(real_stack, admin, other_tenant):
     name = unique("lost")
     orders = tenant_orders(real_stack, name, "team-a", "target")
     by_kind = {kind_of(order): order for order in orders}
     database, vhost = by_kind["MariaDBDatabase"], by_kind["RabbitMQVhost"]
     credentials = await credentials_when_ready(orders)
 
-    async with working_throughout(other), real_stack.without("controllers-target", "target"):
+    async with working_throughout(other_tenant), real_stack.without("controllers-target", "target"):
         await admin.run(REVOKE)
         assert await accepted(credentials) == []
         await admin.run(DEREGISTER)
