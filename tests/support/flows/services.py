@@ -20,6 +20,7 @@ from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG = {"serviceType": "image", "serviceName": "images"}
 ACCOUNT = {"project": {"name": "service"}}
+ACCOUNT_WITH_CREDENTIAL = {**ACCOUNT, "credentialType": "ApplicationCredential"}
 Finding = Verdict | Exception
 
 
@@ -36,16 +37,25 @@ def waits(type_: str, reason: str, message: str = "for K-ORC", requeue_after: fl
 
 
 class ServiceWorld(FakeWorld):
-    """One registration. `catalog`, `account` and `published` are the next results of its steps."""
+    """One registration. `catalog`, `account`, `credential` and `published` are the next results of its steps."""
 
     order_kind = KEYSTONE_SERVICE
     finalizer = KIND.finalizer
-    steps = ("provision_catalog", "provision_account", "publish_account", "nudge_account", "remove_registration")
+    steps = (
+        "provision_catalog",
+        "provision_account",
+        "provision_account_credential",
+        "publish_account",
+        "nudge_account",
+        "remove_registration",
+    )
 
     def __init__(self, name: str, *blocks: str) -> None:
         self.blocks = blocks or ("catalog", "account")
         self.catalog: Finding = registered()
         self.account: Finding = provisioned("A user is there.")
+        self.credential: Finding = provisioned("A credential is there.")
+        self.account_spec: dict[str, Any] = ACCOUNT
         self.published: Finding = provisioned()
         self.nudge: Exception | None = None
         self.generation = 1
@@ -55,7 +65,7 @@ class ServiceWorld(FakeWorld):
         super().__init__(name)
 
     def declared(self) -> dict[str, Any]:
-        every = {"catalog": CATALOG, "account": ACCOUNT}
+        every = {"catalog": CATALOG, "account": self.account_spec}
         return {block: every[block] for block in self.blocks}
 
     def declare(self, *blocks: str) -> None:
@@ -100,6 +110,10 @@ class FakeService(Dictated):
         if self._world.nudged:
             self._world.nudged, self._world.generation = False, self._world.generation + 1
         return Outcome(verdicts=(verdict,), fields=self._fields())
+
+    async def provision_account_credential(self, inputs: StepInput) -> Outcome:
+        self._world.tasks.append(("provision_account_credential", inputs))
+        return Outcome(verdicts=(found(self._world.credential),))
 
     async def publish_account(self, inputs: StepInput) -> Outcome:
         self._world.tasks.append(("publish_account", inputs))
