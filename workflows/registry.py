@@ -1,4 +1,4 @@
-"""The kinds that c5c3-orders serves. Worker, watcher and command line receive this registry as an argument."""
+"""The kinds that c5c3-orders manages. The worker, the watcher and the CLI receive this registry as an argument."""
 
 from collections.abc import Collection
 
@@ -45,14 +45,14 @@ REGISTRY = Registry(
 
 
 def with_planes(namespaces: Collection[str]) -> Registry:
-    """Returns a registry that also serves the ControlPlanes of these namespaces."""
+    """Returns a registry that also manages the ControlPlanes of these namespaces."""
     return Registry(*REGISTRY.workflows, ControlPlaneWorkflow, only_in={ControlPlaneWorkflow.kind.name: namespaces})
 
 
 def served_kinds(plane_namespaces: Collection[str] | None, *, rotations: bool) -> Registry:
-    """Returns the registry of a program.
+    """Returns the registry for an installation's settings.
 
-    plane_namespaces  the namespaces whose ControlPlanes are served. With None, the registry lacks that kind
+    plane_namespaces  the namespaces whose ControlPlanes are managed. With None, the registry lacks that kind
     rotations         False leaves CredentialRotations to CobaltCore
     """
     registry = REGISTRY if plane_namespaces is None else with_planes(plane_namespaces)

@@ -1,1 +1,1 @@
-"""The types in which a kind of order is declared, and the order in which its steps run."""
+"""The types that declare a kind of order, and the registry of declared kinds."""

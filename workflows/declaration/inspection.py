@@ -1,4 +1,4 @@
-"""A kind's inspection finds changes by hand in the external system, which the children's controller does not notice.
+"""A kind's inspection finds manual changes in the external system, which the children's controller does not notice.
 
 It follows the steps as an activity of its own, and may turn their True verdicts False. It runs at a resync, while an
 earlier inspection is unfinished, and while a child has a finding. The steps notice a finding on the children that they
@@ -22,7 +22,7 @@ class Inspector:
     summary      its name in the message of a failure
     is_probe     True for a child that the inspection has made. Steps would remove it as undeclared, so it is hidden
     has_finding  True for a child on which it has recorded a finding
-    spec_hint    describes values in a spec that the system may refuse without giving a cause. Empty if there are none
+    spec_hint    describes values in a spec that the system may reject without giving a cause. Empty if there are none
     """
 
     activity: str

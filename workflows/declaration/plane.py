@@ -38,7 +38,7 @@ class Server:
 class PlaneUse:
     """Declares which parts of its ControlPlane a kind depends on, and which gates the plane has to pass.
 
-    consent      the first gate. An order without consent is frozen
+    consent      the first gate, which checks the namespace assignment. An order that fails it is frozen
     gates        the gates after it, in order
     ignores      dotted paths in `ControlPlaneSpec` that the kind never reads. An edit of any other field reconciles it
     remote_only  paths that only the orders outside Keystone's cluster read

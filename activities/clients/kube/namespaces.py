@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from workflows.api.kinds import NAMESPACE
+from workflows.api.kinds import NAMESPACE, Kind
 
 _MOST = 10_000
 
@@ -30,6 +30,14 @@ async def is_gone(cluster: Cluster, name: str) -> bool:
         if error.status == 403:
             return False
         raise
+
+
+async def has_outlived(cluster: Cluster, kind: Kind, namespace: str, name: str) -> bool:
+    """True if the object still exists although its namespace is gone, as after the namespace was force-deleted."""
+    if not await is_gone(cluster, namespace):
+        return False
+    # The object is read last, because a normal deletion removes it before the namespace.
+    return await cluster.get(kind, namespace, name) is not None
 
 
 class Namespaces:

@@ -49,10 +49,7 @@ async def without_namespace(clusters: Clusters, registry: Registry, orders: Sequ
         order = places[namespace, name][0]
         try:
             cluster = await clusters.get(name)
-            if not await namespaces.is_gone(cluster, namespace):
-                return False
-            # The namespace may have been deleted normally since its orders were listed.
-            return await cluster.get(registry.resources[order.kind], namespace, order.name) is not None
+            return await namespaces.has_outlived(cluster, registry.resources[order.kind], namespace, order.name)
         except ClusterError:
             return False  # reported by the checks of that cluster
 
