@@ -96,7 +96,13 @@ _REFUSED_OR_FOREIGN_RIGHTS = (
 )
 
 CHECK = (
-    Phase("pure", ("unit/workflows", "unit/kinds", "unit/docs"), without=("prove",), clusters=False, borrows=True),
+    Phase(
+        "pure",
+        ("unit/workflows", "unit/kinds", "unit/docs", "unit/interface/test_stored_texts.py"),
+        without=("prove",),
+        clusters=False,
+        borrows=True,
+    ),
 )
 QUICK = (
     Phase(
@@ -143,7 +149,7 @@ REST = (
             "e2e/tools/test_docs.py",
             "e2e/bare",
             "e2e/outages/test_replicated_mariadb.py",
-            "e2e/tools/test_placement.py",
+            *_files("e2e/tools", "placement", "client_page"),
             *_files("e2e/outages", "upgrade", "chart", "restore", "revoke", "prometheus", "taking_access"),
             *_files("e2e/outages", "passing_lockout", "snapshot", "traces"),
             *_ONE_OUTAGE_OF_EACH_SYSTEM,

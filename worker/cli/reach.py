@@ -52,7 +52,7 @@ def cause(error: Exception) -> str:
 def _is_temporals(error: Exception) -> bool:
     from temporalio.service import RPCError
 
-    from worker.encryption import CannotOpen
+    from activities.clients.encryption import CannotOpen
     from worker.runtime.temporal import TemporalUnusable
 
     return isinstance(error, TemporalUnusable | RPCError | CannotOpen)
@@ -158,7 +158,7 @@ class Reach:
         """Returns Temporal's client. Raises TemporalUnusable if it does not answer or lacks the namespace."""
         from temporalio.contrib.pydantic import pydantic_data_converter
 
-        from worker.encryption import Keyless
+        from activities.clients.encryption import Keyless
         from worker.runtime import temporal
 
         async with self._lock:

@@ -8,6 +8,7 @@ import pytest
 import pytest_asyncio
 
 from deploy import dist
+from tests.support.deploy.application import Application
 from tests.support.deploy.helm import Helm, built
 
 
@@ -28,3 +29,8 @@ def release(helm: Helm, tmp_path_factory: pytest.TempPathFactory) -> Path:
 def wheel(release: Path) -> Path:
     (built,) = release.glob("*.whl")
     return built
+
+
+@pytest.fixture
+def application(wheel: Path, tmp_path: Path) -> Application:
+    return Application(wheel, tmp_path)

@@ -16,13 +16,13 @@ from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest, GetSyste
 from temporalio.client import Client, WorkflowExecutionDescription, WorkflowExecutionStatus, WorkflowQueryFailedError
 from temporalio.service import RPCError, RPCStatusCode
 
+from activities.clients.encryption import CannotOpen
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.explain import runs
 from worker.cli.orders import TARGETS, Listed, Order, age, missed_turn
 from worker.cli.reach import CommandLineSettings
-from worker.encryption import CannotOpen
 from worker.runtime import problems, temporal
 from worker.runtime.temporal import TemporalUnusable
 from workflows.api.kinds import CONTROL_PLANE
