@@ -2,7 +2,7 @@
 
 Both methods alternate on the real stack within one run, so background load affects both. Compare the ratios. The first
 rounds warm the stack up and are discarded. Run it on an otherwise idle machine. With `--against COMMIT`, the orders are
-compared with those of another commit instead.
+compared with those of another commit too.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ import statistics
 import subprocess
 import sys
 from collections import Counter
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass, replace
 from itertools import product
 from pathlib import Path
@@ -23,7 +25,7 @@ from typing import Any
 
 from deploy.local import stack
 from deploy.local.part import PartError, Stack
-from tests.bench import against, history, keystone
+from tests.bench import against, history, keystone, production, trace
 from tests.bench.desk import Desk, Unexpected
 from tests.bench.rounds import PHASES, WARM_UP, WAYS, Bench
 from tests.bench.services import ServiceDesk
@@ -60,26 +62,34 @@ async def up(kind: str, instance: str) -> Stack:
     return await stack.up(instance, [*PARTS, *(["stores", "standin-roleassignment"] if kind != "project" else [])])
 
 
-async def measure_against(commit: str, kind: str, instance: str, sizes: list[int], turns: int) -> str:
+@asynccontextmanager
+async def opened(args: argparse.Namespace) -> AsyncIterator[Bench]:
+    async with production.conditions(args.instance) if args.profile == "production" else nullcontext():
+        here = await up(args.kind, args.instance)
+        async with DESKS[args.kind](here, plain=args.plain) as desk:
+            yield Bench(here, desk, await history.connect(here))
+
+
+async def measure_against(args: argparse.Namespace) -> str:
     """The table that compares the checkout with the commit."""
-    here = await up(kind, instance)
-    async with DESKS[kind](here) as desk:
-        theirs, ours = await against.compare(Bench(here, desk, await history.connect(here)), commit, sizes, turns)
-    return printed(against.rows(theirs, ours), columns=(commit, "checkout"))
+    async with opened(args) as bench:
+        rounds = await against.compare(bench, args.against, [*[1] * args.runs, *args.batch], args.rounds)
+    return printed(against.rows(*rounds), columns=(args.against, "checkout"))
 
 
-async def measure(
-    kind: str, instance: str, runs: int, batches: list[int], rounds: int, *, plain: bool
-) -> dict[str, Any]:
-    here = await up(kind, instance)
-    load = os.getloadavg()
-    async with DESKS[kind](here, plain=plain) as desk:
-        bench = Bench(here, desk, await history.connect(here))
-        found: dict[str, Any] = {"kind": kind, "plain": plain, "machine": _machine(), "load_before": load}
-        found["one"] = await bench.compare(1, runs, WARM_UP)
-        found["cost"] = await bench.cost(min(5, runs))
-        found["batches"] = [await bench.compare(count, rounds, 0) for count in batches]
-    return found | {"load_after": os.getloadavg()}
+async def traced(args: argparse.Namespace) -> str:
+    async with opened(args) as bench:
+        return await trace.timeline(bench)
+
+
+async def measure(args: argparse.Namespace) -> dict[str, Any]:
+    found: dict[str, Any] = {"kind": args.kind, "plain": args.plain, "profile": args.profile, "machine": _machine()}
+    async with opened(args) as bench:
+        found["load_before"] = os.getloadavg()
+        found["one"] = await bench.compare(1, args.runs, WARM_UP)
+        found["cost"] = await bench.cost(min(5, args.runs))
+        found["batches"] = [await bench.compare(count, args.rounds, 0) for count in args.batch]
+        return found | {"load_after": os.getloadavg()}
 
 
 def rows(found: dict[str, Any]) -> list[Row]:
@@ -144,6 +154,13 @@ def _counts(text: str) -> list[int]:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.bench", description=__doc__)
     parser.add_argument("--kind", choices=sorted(DESKS), default="project", help="what is ordered (project)")
+    parser.add_argument(
+        "--profile",
+        choices=("loopback", "production"),
+        default="loopback",
+        help="production adds 20 ms of latency to the API server, Temporal and Keystone, and real password hashing",
+    )
+    parser.add_argument("--trace", action="store_true", help="only print a timeline of one order's API requests")
     parser.add_argument("--runs", type=int, default=20, help="rounds of one order at a time (20)")
     parser.add_argument("--batch", type=_counts, default=[10, 200], help="sizes of batches, as in 10,200")
     parser.add_argument("--rounds", type=int, default=3, help="rounds of each batch (3)")
@@ -157,11 +174,10 @@ def main() -> int:
     if min(args.runs, args.rounds) < 1:
         parser.error("--runs and --rounds must be at least 1")
     try:
-        if args.against:
-            sizes = [*[1] * args.runs, *args.batch]
-            print(asyncio.run(measure_against(args.against, args.kind, args.instance, sizes, args.rounds)))
+        if args.against or args.trace:
+            print(asyncio.run(traced(args) if args.trace else measure_against(args)))
             return 0
-        found = asyncio.run(measure(args.kind, args.instance, args.runs, args.batch, args.rounds, plain=args.plain))
+        found = asyncio.run(measure(args))
     except (PartError, Unexpected, subprocess.CalledProcessError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1

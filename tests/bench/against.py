@@ -1,7 +1,7 @@
 """Compares this checkout with another commit: `make bench ARGS="--against COMMIT"`.
 
 Both run on one stack, in turns, so that a change of the machine's speed affects both. Each turn starts worker and
-watcher from its source tree, warms them up, and then measures every batch size.
+watcher from its source tree, warms them up, and then measures every batch size. The script takes a turn as well.
 """
 
 from __future__ import annotations
@@ -27,27 +27,33 @@ Rounds = dict[int, list[dict[str, Took]]]
 """The rounds of one source tree, by the number of orders in a round."""
 
 
-async def compare(bench: Bench, commit: str, sizes: Sequence[int], turns: int) -> tuple[Rounds, Rounds]:
-    """Returns the rounds of the commit and those of the checkout. `sizes` lists the rounds of one turn."""
+async def compare(bench: Bench, commit: str, sizes: Sequence[int], turns: int) -> tuple[Rounds, Rounds, Rounds]:
+    """Returns the rounds of the commit, the checkout and the script. `sizes` lists the rounds of one turn."""
     with TemporaryDirectory() as folder:
         other = Path(folder)
         await releases.extract(commit, other)
         rounds: dict[Path, Rounds] = {other: defaultdict(list), CHECKOUT: defaultdict(list)}
+        script: Rounds = defaultdict(list)
         try:
             for turn in range(turns):
                 for tree in (other, CHECKOUT) if turn % 2 else (CHECKOUT, other):
                     await _take_turn(bench, tree, commit if tree == other else "checkout", sizes, rounds[tree])
+                await _measure(bench, "script", sizes, script, order=False)
         finally:
             await _switch_to(bench.here, CHECKOUT)
-    return rounds[other], rounds[CHECKOUT]
+    return rounds[other], rounds[CHECKOUT], script
 
 
 async def _take_turn(bench: Bench, tree: Path, label: str, sizes: Sequence[int], rounds: Rounds) -> None:
     await _switch_to(bench.here, tree)
     for _ in range(WARM_UP):
         await bench.round(1, order=True)
+    await _measure(bench, label, sizes, rounds, order=True)
+
+
+async def _measure(bench: Bench, label: str, sizes: Sequence[int], rounds: Rounds, *, order: bool) -> None:
     for count in sizes:
-        phases = await bench.round(count, order=True)
+        phases = await bench.round(count, order=order)
         say(f"{label}, {count}: " + ", ".join(f"{phase} {took}" for phase, took in phases.items()))
         rounds[count].append(phases)
 
@@ -60,15 +66,18 @@ async def _switch_to(here: Stack, tree: Path) -> None:
         await asyncio.gather(*(stack.start_part(here, program) for program in PROGRAMS))
 
 
-def rows(theirs: Rounds, ours: Rounds) -> list[Row]:
+def rows(theirs: Rounds, ours: Rounds, script: Rounds) -> list[Row]:
     """The medians of duration, requests, actions and processor time, for each batch size and phase."""
     table = []
     for count in ours:
         for phase in PHASES:
             before = _medians([phases[phase] for phases in theirs[count]], count)
             after = _medians([phases[phase] for phases in ours[count]], count)
+            manual = statistics.median(phases[phase].seconds for phases in script[count])
+            ratio_before, ratio_after = (round(each["seconds"] / manual, 2) for each in (before, after))
             table += [
                 Row.seconds(f"{count} {phase}, median of {len(ours[count])}", before["seconds"], after["seconds"]),
+                Row.counted(f"  ratio to the script's {manual:.2f} s", ratio_after, baseline=ratio_before),
                 Row.counted("  requests per order", after["requests"], baseline=before["requests"]),
                 Row.counted("  Temporal actions per order", after["actions"], baseline=before["actions"]),
                 *keystone.rows(*([phases[phase].keystone for phases in tree[count]] for tree in (theirs, ours)), count),

@@ -43,7 +43,11 @@ class Forwarder:
         self._kept.append(writer)
         may_pass = self._may_pass
         await may_pass.wait()
-        out, back = await asyncio.open_connection(*self._to)
+        try:
+            out, back = await asyncio.open_connection(*self._to)
+        except ConnectionRefusedError:
+            writer.close()
+            return
         self._kept.append(back)
         if may_pass is not self._may_pass:
             return  # silenced while it was connecting

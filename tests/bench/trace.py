@@ -1,0 +1,25 @@
+"""`make bench ARGS=--trace`: a timeline of the API requests of one order, which shows its critical path."""
+
+from __future__ import annotations
+
+import time
+
+from deploy.local.parts.operator import SYSTEM
+from tests.bench.rounds import WARM_UP, Bench
+from tests.support import audit
+
+
+async def timeline(bench: Bench) -> str:
+    """Lists the operator's requests and everyone's writes, each with the millisecond at which the server got it."""
+    for _ in range(WARM_UP):
+        await bench.round(1, order=True)
+    mark, begun = bench.log.mark(), time.time()
+    phases = await bench.round(1, order=True)
+    lines = []
+    for request in bench.log.since(mark):
+        is_ours = request.user == audit.OPERATOR
+        is_background = request.at < begun or request.namespace in (SYSTEM, "kube-system")
+        if not is_background and (is_ours or request.verb in audit.WRITES):
+            client = "operator" if is_ours else request.user.rpartition(":")[2]
+            lines.append(f"{(request.at - begun) * 1000:6.0f}  {client:<24}{request}")
+    return "\n".join([*lines, *(f"until {phase}: {took}" for phase, took in phases.items())])
