@@ -1,6 +1,7 @@
-"""Start checks of the management cluster.
+"""Checks at startup that the management cluster has the CRDs and RBAC permissions that the watcher needs.
 
-An unreachable server is retried. A missing right or CRD stops the start with one sentence that gives the remedy.
+An unreachable API server is retried. A missing permission or CRD stops the watcher with a message that explains the
+fix.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ _NOTHING = {"c5c3.io/start-check": "none"}
 
 
 async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
-    """Waits for the management cluster. Raises `CannotStart` if a right or an order's CRD is missing there."""
+    """Waits for the management cluster. Raises `CannotStart` if a permission or an order's CRD is missing there."""
     missing: list[str] = []
     install = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
     for source in sources_of(registry):

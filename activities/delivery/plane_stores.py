@@ -1,4 +1,4 @@
-"""Writes the secret stores of a served plane, which may have thousands of namespaces.
+"""Writes the secret stores for a ControlPlane that c5c3-orders manages, which may have thousands of namespaces.
 
 One list for each kind finds the namespaces that need a write. A step visits as many of them as its deadline allows, and
 leaves the others to the next reconciliation.
@@ -26,16 +26,16 @@ from workflows.reconcile.observed import Body, Key, Seen, child_of
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 _AT_ONCE = 8
-"""How many namespaces are written side by side."""
+"""How many namespaces are written concurrently."""
 _RESERVE_SECONDS = 5.0
-"""No visit begins this close to the step's deadline."""
+"""The step starts on no further namespace this close to its deadline."""
 _MOST_NAMED = 3
 """How many errors the message quotes."""
 
 
 @dataclass(frozen=True)
 class Unwritten:
-    """Describes the stores that are still missing. The plane stays Ready; an order that needs one reports it.
+    """Describes the stores that are still missing. Only the orders that need them become not Ready.
 
     writes  a write for each namespace that was not visited, so that a read-only check finds a reconciliation due
     """
@@ -52,14 +52,14 @@ class Unwritten:
 
 
 async def with_allowed_namespaces(ctx: StepContext) -> ControlPlane:
-    """Reads the plane again to get its `allowedNamespaces`. A step's input omits them, to keep histories small."""
+    """Reads the ControlPlane again for `allowedNamespaces`, which a step's input omits to keep histories small."""
     meta = ctx.plane.metadata
     raw = await ctx.management.reads.since_scheduled(CONTROL_PLANE, meta.namespace, meta.name)
     return narrowed(ctx.plane, (), allowed_namespaces(raw["spec"]) if raw else ())
 
 
 async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> Unwritten:
-    """Writes the missing and the changed objects. A namespace that refuses them does not stop the others."""
+    """Writes the missing and the changed objects. A namespace that rejects them does not stop the others."""
     try:
         due = await _due(ctx, wanted)
     except ClusterError as error:
@@ -80,7 +80,7 @@ async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> Unwritten:
 
 
 async def _due(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
-    """Returns the objects that are missing, or are the plane's own and differ from their manifest."""
+    """Returns the objects that are missing, or are the ControlPlane's own and differ from their manifest."""
     due = {Key.of(body): body for body in wanted}
     marks = ctx.marks
     for kind, name in dict.fromkeys((key.kind, key.name) for key in due):
@@ -102,7 +102,7 @@ async def _visit(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Bo
     It removes the namespaces that it has tried from `pending`, and returns the errors by namespace.
     """
     errors = {}
-    # In a fixed order, many namespaces that refuse their store would use up every step before the later ones.
+    # Shuffle, because in a fixed order many failing namespaces could use up every step and starve the rest.
     queue = random.sample(list(pending), len(pending))
     queue.sort(key=lambda namespace: namespace == ctx.plane.namespace)  # popped first, since all others depend on it
 
@@ -128,7 +128,7 @@ async def _write_store(ctx: StepContext, bodies: Sequence[Body]) -> None:
 
 
 def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Seen) -> Removing:
-    """Returns the writes for these objects of a store. Existing objects that are not this plane's own get none."""
+    """Returns the writes that create or update a store's objects. Objects of another owner are left alone."""
     return Removing(writes=writes_of([decide_declared(body, ctx.marks, seen) for body in bodies]))
 
 

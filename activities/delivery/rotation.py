@@ -1,4 +1,4 @@
-"""Records the request of `rotate` on a child."""
+"""Records a rotation request as an annotation on a child."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ async def request_generation(ctx: StepContext, kind: Kind, suffix: str, generati
     live = child_of(kind, raw) if raw else None
     if live is None or not ctx.marks.own(live.metadata):
         raise ApplicationError(f"the order has no {kind.kind} {namespace}/{name}", type="NoChild", non_retryable=True)
-    # An annotation is only ever raised, so a late retry cannot undo a newer request.
+    # The annotations only increase, so a late retry cannot undo a newer request.
     raised = {
         key: str(number)
         for key, number in ((REQUESTED, generation), (REVOKED, revoked))

@@ -1,4 +1,4 @@
-"""Reads the plane's secret store, keeps it usable, and determines whether pushed data can still be deleted.
+"""Reads the ControlPlane's secret store, keeps it usable, and determines whether pushed data can still be deleted.
 
 The store and its credentials are read from the API server, because a PushSecret's message is unreliable. Its wording
 differs between versions of External Secrets, and it remains after a store is restored.
@@ -27,7 +27,7 @@ from workflows.reconcile.observed import Seen, child_of, reference
 
 
 async def store_fault(ctx: StepContext, namespace: str) -> str:
-    """Returns why the plane's store cannot be used in this namespace, or an empty string if it is ready."""
+    """Returns why the ControlPlane's store cannot be used in this namespace, or an empty string if it is ready."""
     ref = ctx.plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
@@ -73,10 +73,11 @@ async def is_being_deleted(ctx: StepContext, namespace: str) -> bool:
 
 
 async def release_or_wake(ctx: StepContext, namespace: str) -> None:
-    """Helps the plane's secret store in this namespace to become usable again.
+    """Helps the ControlPlane's secret store in this namespace to become usable again.
 
-    If the store is being deleted, the order's PushSecret stops holding it. If it is failing, External Secrets is woken.
-    A kind's first step calls this, because its delivery step is skipped while another condition is False.
+    If the store is being deleted, the order's PushSecret stops blocking that deletion. If it is failing, External
+    Secrets is woken. A kind's first step calls this, because its delivery step is skipped while another condition is
+    False.
     """
     try:
         store = await _read(ctx, namespace)
@@ -91,7 +92,7 @@ async def release_or_wake(ctx: StepContext, namespace: str) -> None:
 
 
 async def _read(ctx: StepContext, namespace: str) -> Child | None:
-    """Reads the plane's store. Steps that run at about the same time share the request."""
+    """Reads the ControlPlane's store. Steps that run at about the same time share the request."""
     ref = ctx.plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
@@ -101,7 +102,7 @@ async def _read(ctx: StepContext, namespace: str) -> Child | None:
 
 
 def _is_served(ctx: StepContext, store: Child) -> bool:
-    """True if the product has made this store for the plane. Only such a store may be written."""
+    """True if c5c3-orders has created this store for the ControlPlane. It never writes to any other store."""
     plane = ctx.plane.metadata
     labels = {PLANE_NAME: plane.name, PLANE_NAMESPACE: plane.namespace}
     return bool(ctx.options.openbao_url) and labels.items() <= store.metadata.labels.items()

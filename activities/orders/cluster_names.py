@@ -1,4 +1,4 @@
-"""Chooses the name under which an order is served if its target cluster has, or had, several names.
+"""Chooses the name under which an order is reconciled if its target cluster has, or had, several names.
 
 A cluster has one name per registration Secret. An order that two registrations reach has the same uid under both, and
 is served under the older one. Children carry the name that the cluster had at their creation. If that registration is
@@ -27,7 +27,10 @@ from workflows.reconcile.payloads import OrderSeen
 _log = logging.getLogger(__name__)
 
 _DIFFERENT_SECONDS = 600.0
-"""How long two registrations count as different clusters. It expires, as an order may be deleted between two reads."""
+"""How long to cache that two registrations are different clusters.
+
+The result can be wrong if an order was deleted between the two reads, so it expires.
+"""
 _SILENT_SECONDS = 60.0
 """How long a registration is skipped after its cluster failed to respond."""
 _ANSWER_SECONDS = 2.0
@@ -44,7 +47,7 @@ class Match(Enum):
 
 
 class AnotherName(Exception):
-    """Raised if the order's children may belong to an order on a silent cluster. The message has the remedy."""
+    """Raised if the children may belong to an order on an unreachable cluster. The message explains the fix."""
 
 
 class ClusterNames:
@@ -59,7 +62,10 @@ class ClusterNames:
         self._silent_until: dict[Registration, float] = {}
 
     async def names(self, ref: OrderRef, uid: str) -> tuple[str, ...]:
-        """Returns the names of all registrations that lead to the order, oldest first. The first serves it."""
+        """Returns the names of all registrations that reach the order, oldest first.
+
+        It is reconciled under the first name.
+        """
         if not ref.cluster:
             return ("",)
         registrations = await self._registrations()
@@ -94,7 +100,7 @@ class ClusterNames:
                 await self._take_over(lease, order.plane_namespace, ref)
                 _log.info("took over its claim from %s", holder.workflow_id, extra={"order": ref.workflow_id})
 
-        # The claim's labels keep the name under which it, and so the children, were made.
+        # The claim's labels keep the cluster name under which the claim and the children were created.
         labelled = order_named(ref.kind, lease["metadata"].get("labels") or {})
         return ref.under((labelled or holder).cluster)
 
@@ -127,8 +133,8 @@ class ClusterNames:
     async def _inherits_claim(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
         """True if this order may take over a claim that `holder` has under a different cluster name.
 
-        It may if that name is no longer registered, no longer serves this namespace, or leads to the same order. Raises
-        `AnotherName` if the cluster of that name does not answer.
+        It may if that name is no longer registered, no longer covers this namespace, or leads to the same order. Raises
+        `AnotherName` if the cluster of that name does not respond.
         """
         registrations = await self._registrations()
         other = _named(registrations, holder.cluster)

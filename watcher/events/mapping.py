@@ -26,14 +26,14 @@ from workflows.reconcile.naming import order_named
 from workflows.reconcile.order import OrderRef, finalizer
 
 Mapper = Callable[[str, Object], Iterable[OrderRef]]
-"""From the cluster's name and the object to the orders that it names."""
+"""A function that takes a cluster name and an object, and returns the orders that the object refers to."""
 
 Lookup = Callable[[str, Object, Index], Iterable[OrderRef]]
 """Like `Mapper`, but finds the indexed orders that depend on an object without being named by it."""
 
 
 Near = Callable[[OrderRef, Place, Index], bool]
-"""Whether an order can have children in a place, according to the index."""
+"""A function that returns True if an order can have children in a given cluster and namespace."""
 
 
 def no_orders(*_: object) -> Iterable[OrderRef]:
@@ -45,7 +45,7 @@ def never(_: object) -> bool:
 
 
 def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
-    """True if the order can have children in this place: its own namespace, or its plane's.
+    """True if the order can have children in this place: its own namespace, or its ControlPlane's.
 
     True everywhere for an unknown order, so that the children of a deleted order are noticed.
     """
@@ -54,7 +54,7 @@ def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
 
 
 def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
-    """True in a namespace in which a plane has its Keystone. The Databases of orders are there."""
+    """True in a namespace in which a ControlPlane has its Keystone. The Databases of orders are there."""
     return index.has_keystone(*place)
 
 
@@ -68,13 +68,13 @@ class EventSource:
     """One watched kind: which changes count, and which orders they affect.
 
     facts                  returns the fields of an object that count as a change
-    names                  the orders that an object names; they are also signalled when it stops naming them
+    names                  the orders that an object names; they are also signaled when it stops naming them
     near                   whether a named order can have children in a place; elsewhere its labels may be forged
     looked_up              the orders that depend on an object without being named
     awaited_by             the orders whose wait an event of the object may end, even if `facts` are unchanged
     kept                   whether to keep a snapshot of an object of this name even if it concerns no order
     on_targets             the kind is watched on target clusters too
-    is_followed            the objects are servers that planes name, such as a MariaDB; their Secrets count too
+    is_followed            the objects are servers that ControlPlanes name, such as a MariaDB; their Secrets count too
     is_child               the objects are created for the orders that they affect
     irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
     keeps                  returns an order's predicate for the names of children that may stay; others are removed
@@ -103,13 +103,14 @@ class EventSource:
     def is_plane(self) -> bool:
         """True if this source watches ControlPlanes as the objects that orders depend on.
 
-        If c5c3-orders serves planes itself, a second source watches them as orders. This is False for that source.
+        If c5c3-orders manages ControlPlanes itself, a second source watches them as orders. This is False for that
+        source.
         """
         return self.kind == CONTROL_PLANE and not self.is_order
 
 
 def itself(kind: Kind, serves: Callable[[Object], bool] = lambda _body: True) -> Mapper:
-    """Maps an order's object to its own reference, or to nothing if this program does not serve it."""
+    """Maps an order's object to its own reference, or to nothing if this installation does not manage it."""
 
     def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
         if serves(body):
@@ -131,7 +132,7 @@ def by_labels(kind: Kind, *, at_home: bool = False) -> Mapper:
     """Returns a mapping from a child to the order of this kind that the child's labels name.
 
     The labels for name, namespace and cluster are all required, though the cluster may be empty. With `at_home`, the
-    kind is served only on the management cluster and has no cluster label.
+    kind is supported only on the management cluster and has no cluster label.
     """
 
     def orders(_: str, body: Object) -> Iterable[OrderRef]:
@@ -151,7 +152,7 @@ def on_management(mapping: Mapper) -> Mapper:
 
 
 def keystone_of(body: Object) -> Place:
-    """Returns the cluster and the namespace of a plane's Keystone."""
+    """Returns the cluster and the namespace of a ControlPlane's Keystone."""
     keystone = ((body.get("spec") or {}).get("services") or {}).get("keystone") or {}
     cluster = (keystone.get("targetClusterRef") or {}).get("name") or ""
     return cluster, (keystone.get("namespace") or {}).get("name") or _namespace(body)
@@ -171,7 +172,7 @@ def by_owner(kind: Kind) -> Mapper:
 
 
 def by_plane(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
-    """Maps a plane to every order that names it, on any cluster."""
+    """Maps a ControlPlane to every order that names it, on any cluster."""
     return index.of_plane((_namespace(body), body["metadata"]["name"]))
 
 
@@ -189,7 +190,7 @@ def awaiting_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
 
 
 def awaiting_certificate(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
-    """Maps the Secret of a plane's client certificate to the orders that wait for it to reach OpenBao."""
+    """Maps the Secret with a ControlPlane's OpenBao client certificate to the orders that are waiting for it."""
     if cluster or body["metadata"]["name"] != CLIENT:
         return ()
     waiting = index.waiting(Awaited.CLIENT_CERTIFICATE)
@@ -215,7 +216,7 @@ def has_consumer_name(name: str) -> bool:
 
 
 def by_reference(kind: Kind) -> Lookup:
-    """Maps an object to the orders of all planes that name it in their spec."""
+    """Maps an object to the orders of all ControlPlanes that name it in their spec."""
 
     def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
         return index.built_from((kind, cluster, _namespace(body), body["metadata"]["name"]))
@@ -224,10 +225,10 @@ def by_reference(kind: Kind) -> Lookup:
 
 
 def by_store(kind: Kind) -> Lookup:
-    """Maps a secret store to the orders of the planes that name it.
+    """Maps a secret store to the orders of the ControlPlanes that name it.
 
-    A plane's store also has a copy in each namespace that registers services. The deletion of a copy concerns the
-    KeystoneServices there, and the plane itself if we serve it, because it creates the copies.
+    A ControlPlane's store also has a copy in each namespace that registers services. The deletion of a copy concerns
+    the KeystoneServices there, and the ControlPlane itself if c5c3-orders manages it, because it creates the copies.
     """
     named = by_reference(kind)
 
@@ -256,7 +257,7 @@ def of_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
 
 
 def references_of(body: Object, registry: Registry) -> frozenset[Dependency]:
-    """Returns the objects that a plane names and its orders depend on: its store, Secrets and servers."""
+    """Returns the objects that a ControlPlane names and its orders depend on: its store, Secrets and servers."""
     plane = ControlPlane.model_validate({**body, "spec": without_consents(body.get("spec") or {})})
     named: set[Dependency] = set()
     if store := STORE_KINDS.get(plane.store_ref["kind"]):
@@ -288,8 +289,8 @@ def by_nested_secret(cluster: str, body: Object, index: Index) -> Iterable[Order
 def by_secret_name(delivering: Sequence[str]) -> Lookup:
     """Returns a lookup from a Secret to the orders that depend on it, by its name and regardless of its labels.
 
-    Those are an order `shop` for the Secret `shop-credentials`, and the orders whose plane or server names the Secret.
-    `delivering` has the kinds of order that deliver a Secret.
+    Those are an order `shop` for the Secret `shop-credentials`, and the orders whose ControlPlane or server names the
+    Secret. `delivering` has the kinds of order that deliver a Secret.
     """
 
     def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:

@@ -25,11 +25,11 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
     kinds.VAULT_DYNAMIC_SECRET: (changes.ready_child, changes.not_deleted),
     kinds.SECRET: (changes.secret, changes.not_deleted),
 }
-"""The fields that count as a change, and the predicate for a healthy child, of kinds that differ from the default."""
+"""Overrides by kind of child: a function that returns the fields that count as a change, and a health check."""
 
 
 def sources_of(registry: Registry) -> tuple[EventSource, ...]:
-    """Returns one source for each watched kind: orders, planes, the objects that planes name, and children."""
+    """Returns one source for each watched kind: orders, ControlPlanes, their dependencies, and children."""
     return (
         *(_orders(registry, kind) for kind in registry),
         EventSource(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
@@ -114,7 +114,7 @@ def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapper]:
 
     Every child is mapped by its labels. A child in the order's own namespace is also mapped by its owner reference.
     """
-    # On a target cluster tenants can write any label, so labels count there only beside Keystone.
+    # Tenants can write any label on a target cluster, so labels are trusted there only in Keystone's namespace.
     labels = mapping.by_labels(kind.resource, at_home=not kind.on_targets)
     yield labels if children.beside is Beside.KEYSTONE else mapping.on_management(labels)
     if children.beside is Beside.ORDER:

@@ -1,4 +1,8 @@
-"""Sums up the watched objects of each order, so that a fingerprint needs no pass over all objects."""
+"""Keeps a running checksum of each order's objects, updated at every event.
+
+The checksum is the sum of the objects' digests, so an event only subtracts the old digest and adds the new one.
+`watcher.queue.checkpoint` uses it to detect which orders changed while no watcher was running.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from workflows.delivery.secret import delivered_name
 from workflows.reconcile.order import OrderRef
 
 Owner = OrderRef | tuple[str, str, str]
-"""The order that an object names. For an object that names none, its own cluster, namespace and name."""
+"""The key of a checksum: the order that an object belongs to, or else the object's cluster, namespace and name."""
 
 
 class Total(NamedTuple):
@@ -38,7 +42,7 @@ class Tally:
     def at(self, place: tuple[str, str, str]) -> Total:
         """Returns the total of the objects at this (cluster, namespace, name) that are no order's children.
 
-        A Secret that a plane names is such an object.
+        A Secret that a ControlPlane names is such an object.
         """
         return self._totals.get(place, Total())
 

@@ -1,9 +1,9 @@
-"""Lists one kind on one cluster, then watches it from the list's version until cancelled.
+"""Lists one kind on one cluster, then watches it from the list's version until canceled.
 
-An ended watch resumes at the last received version, after a backoff unless it was long-lived. A watch never starts
-without a version. The stream lists again if the version is too old (410, on the request or as an event), and after a
-silence. An API server sends no bookmarks for a kind that has not changed since its start, so only a list distinguishes
-a quiet watch from a dead one.
+A closed watch resumes at the last received version, after a backoff unless it was long-lived. A watch never starts
+without a version. The stream lists again if the version is too old (410, on the request or as an event), and when a
+watch has received nothing for `Pace.silence` seconds. An API server sends no bookmarks for a kind that has not changed
+since its start, so only a list distinguishes a quiet watch from a dead one.
 """
 
 from __future__ import annotations
@@ -69,10 +69,10 @@ class Stream:
     """Lists and watches one kind on one cluster, and passes every list and event to its listener.
 
     on_recovery  is called when data arrives again after an outage
-    on_served    is called with True after each list, and with False whenever the cluster does not serve the kind
-    served       None until the first answer, and False if the cluster has never served the kind
+    on_served    is called with True after each list, and with False whenever the kind's CRD is missing
+    served       None until the first response, and False if the cluster has never had the CRD
     fresh_at     the time of the last list, event or bookmark
-    answered     is set once the cluster has listed the kind or reported it as not served
+    answered     is set once the cluster has listed the kind or reported that its CRD is missing
     """
 
     def __init__(
@@ -193,7 +193,7 @@ class Stream:
             body: Object = event["object"]
             if event["type"] != "BOOKMARK":
                 self.listener.on_event(event["type"], body)
-            # After the listener, so that an object that it fails on is received again and the stream turns stale.
+            # Advance the version last. If the listener raises, the object is received again and the stream turns stale.
             self._version = body["metadata"].get("resourceVersion") or self._version
             self._mark_fresh()
 
@@ -206,9 +206,9 @@ class Stream:
             self._trouble.sentence = ""
 
     def _next_pause(self) -> float:
-        """Counts a failure, and returns the seconds until the next attempt.
+        """Counts a failure, and returns the exponential backoff in seconds.
 
-        The pause grows exponentially. It is random, so that the streams do not all reconnect at the same moment.
+        Jitter keeps the streams from all reconnecting at the same moment.
         """
         limit = doubled(self._pace.first_pause, self._trouble.failures, self._pace.longest_pause)
         self._trouble.failures += 1

@@ -1,17 +1,11 @@
-"""The work queue: at most one waiting signal per order, kept until Temporal accepts it.
+"""The work queue: keeps at most one pending signal per order, and retries it until Temporal accepts it.
 
-As a rule, an order's first event is signalled at once. Events that follow shortly are folded into one signal, which
-loses nothing because signals carry no data. An event that arrives while a signal is in flight causes another signal.
+An order's first event is normally signaled at once. Events that follow shortly are merged (*folded*) into one signal,
+which loses nothing because signals carry no data. An event that arrives while a signal is in flight causes another
+signal. `watcher.queue.pending` has the rules for delaying or dropping a signal, and `watcher.queue.rates` the limits.
 
-Events of children are folded for longer, because a step that has just written a child watches it itself. For the same
-reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
-when it is due and all its events are irrelevant to a Ready order.
-
-A signal is put off while its order waits for other orders, as `watcher.index.references` describes. Each new event
-checks that wait again. An event that may not wait, such as an edit or a revocation, ends it.
-
-Tenants take turns among the signals that are due, so one tenant's batch does not delay the others. Among a tenant's
-own orders, deletions and due rotations go first.
+Due signals are sent round-robin by tenant, so one tenant's batch does not delay the others. Among a tenant's own
+orders, deletions and due rotations go first.
 """
 
 from __future__ import annotations
@@ -39,7 +33,7 @@ _HELD_SECONDS = 0.25
 """How often a held signal is checked for whether its order has a status."""
 
 _BUSY_TASKS = 10
-"""With more tasks in Temporal's queue, a cold start signals one converged order a second. Changes would wait there."""
+"""Above this many queued Temporal tasks, the backlog slows to one Ready order a second, so changes are not delayed."""
 
 
 @dataclass(frozen=True)
@@ -47,11 +41,11 @@ class Rates:
     """The work queue's limits. Times are in seconds.
 
     fold        minimum interval between two signals to an order
-    fold_child  that interval for events of children; longer, as a signal costs four history events and a workflow task
+    fold_child  the same for events of children; longer, as a signal costs four history events and a workflow task
     hold        the longest time that events of children are held back while their order has no current status
-    turn        the longest time that a signal is put off for other orders. After it, the order reports its wait
-    blocked     that time for `Deferral.BLOCKED`, and for `Deferral.EXPECTED` once no more orders arrive
-    gone        that time for `Deferral.GONE`
+    turn        the longest time that a signal is deferred for other orders. After it, the order reports its wait
+    blocked     the same limit for `Deferral.BLOCKED`, and for `Deferral.EXPECTED` once no more orders arrive
+    gone        the same limit for `Deferral.GONE`
     per_second  signals per second in total, with a burst of one second's worth
     cold        signals per second to converged orders at a cold start
     """
@@ -71,15 +65,17 @@ class Rates:
 
 @dataclass
 class _Signal:
-    """A pending signal.
+    """The merged events of one order, and the retry state of their signal. Times are from `time.monotonic()`.
 
-    of_child               all its events came from children
-    irrelevant_when_ready  a Ready order can ignore all those of its events that were enqueued without `origin`
+    since, due             when the first event arrived, and when to send the signal
+    fold                   the minimum interval after the order's previous signal
+    of_child               all events came from children
+    irrelevant_when_ready  a Ready order can ignore all events that were enqueued without `origin`
     unhealthy              the objects, by their `origin`, whose latest event a Ready order cannot ignore
-    may_wait               all its events may wait for the order's turn
-    wait, wait_ends        why it is put off, and until when
-    arrivals               `References.arrivals` at the last check of that wait
-    refused_at             when Temporal last rejected it
+    may_wait               all events allow deferring the signal while the order waits for other orders
+    wait, wait_ends        why the signal is deferred, and until when
+    arrivals               `References.arrivals` at the last check of that deferral
+    refused_at             when Temporal last rejected the signal
     alone                  Temporal rejects this order but accepts others
     """
 
@@ -163,7 +159,7 @@ class WorkQueue:
     def _waits_since(self, signal: _Signal) -> float:
         if signal.attempts:
             return signal.since
-        # It only waits for its turn or the rate limit, which is no fault as long as Temporal accepts other signals.
+        # A deferred or rate-limited signal does not count as stuck as long as Temporal accepts other signals.
         return max(signal.since, signal.wait_ends, self._accepted_at)
 
     def enqueue(
@@ -180,7 +176,7 @@ class WorkQueue:
         of_child               the event came from a child
         irrelevant_when_ready  a Ready order can ignore the event
         origin                 a key for the object; a later event with the same key supersedes this event
-        may_wait               the signal may be put off while the order waits for other orders
+        may_wait               the signal may be deferred while the order waits for other orders
         """
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
@@ -351,7 +347,7 @@ class WorkQueue:
         self._last_error = ""
         _log.info("Temporal accepts signals again; %d were kept", len(self._pending))
         for ref, signal in self._pending.items():
-            # The outage is over, so its signals need not wait for the end of their back-off.
+            # The outage is over, so its signals need not wait for the end of their backoff.
             if signal.attempts and not signal.alone:
                 signal.due = min(signal.due, time.monotonic())
                 self._schedule(ref, signal)

@@ -57,7 +57,7 @@ class Pending:
 
 @dataclass(frozen=True)
 class Controller:
-    """Says how the children of one controller are deleted and woken. This base class deletes them at once.
+    """Defines how the children of one controller are deleted and retried. This base class deletes them at once.
 
     name            what messages call the controller
     outlasts_plane  it can still finish a deletion after the ControlPlane is gone
@@ -75,7 +75,7 @@ class Controller:
         return ChildState(phase=Phase.READY)
 
     def needs(self, child: Child) -> set[str]:
-        """Returns the names of other children that must be kept for as long as `may_delete` refuses this child."""
+        """Returns the names of other children that must be kept until `may_delete` allows deleting this child."""
         return set()
 
     def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
@@ -107,7 +107,7 @@ class Controller:
 
 
 class Retrying(Controller):
-    """Decides when to wake a controller that is failing on a child, and pauses longer after each failure.
+    """Wakes a controller that is failing on a child, with a backoff between the wake-ups.
 
     It is for controllers that report a failure by setting the child's `Ready` to False. A deleted child that still
     exists counts as failing too. Children are deleted at once, as in the base class.

@@ -12,7 +12,7 @@ from workflows.reconcile.order import OrderRef
 
 
 class Beside(Enum):
-    """Says in which namespace and on which cluster a child lives."""
+    """The namespace and cluster in which a child is created."""
 
     PLANE = "the plane's namespace on the management cluster"
     KEYSTONE = "Keystone's namespace on Keystone's cluster"
@@ -25,7 +25,7 @@ class Children:
 
     controller  decides when they may be deleted, and when their controller is woken
     name        returns the name of the only child. Without it, children are found by the order's labels
-    optional    the cluster need not serve the kind, and then has no such children
+    optional    the kind's CRD may be missing, in which case the order has no such children
     """
 
     resource: Kind

@@ -1,4 +1,4 @@
-"""Lets a kind report how far it has come in ending an order's access, for a lockout (`c5c3-orders revoke`)."""
+"""Lets a kind report its progress in revoking an order's access during a lockout (`c5c3-orders revoke`)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from workflows.reconcile.decision import Write
 
 @dataclass(frozen=True)
 class Progress:
-    """Lists which kinds of access have ended and which have not, and has the next writes.
+    """Lists which kinds of access are revoked and which are pending, with the next writes.
 
     accesses  the caller adds the order's name to each
     """
@@ -32,23 +32,23 @@ def nothing_to_do() -> Progress:
 
 
 def done(what: str, remark: str = "", writes: Sequence[Write] = ()) -> Progress:
-    """Reports that the access named by `what`, such as "database users", has ended."""
+    """Reports that the access named by `what`, such as "database users", is revoked."""
     return Progress((Access(order="", what=what, done=True, message=remark),), tuple(writes))
 
 
 def pending(what: str, message: str, writes: Sequence[Write] = ()) -> Progress:
-    """Reports that the access has not ended yet, and what it waits for."""
+    """Reports that the access is not revoked yet, and what it waits for."""
     sentence = f"{message.rstrip('.')}."  # the message may end with a quotation
     return Progress((Access(order="", what=what, message=sentence),), tuple(writes))
 
 
 def impossible(what: str, message: str, writes: Sequence[Write] = ()) -> Progress:
-    """Reports an access that the product cannot end. The lockout names it, and does not wait for it."""
+    """Reports an access that c5c3-orders cannot revoke. The lockout names it, and does not wait for it."""
     return Progress((Access(order="", what=what, final=True, message=message),), tuple(writes))
 
 
 def of_removal(what: str, removing: Removing, remark: str = "") -> Progress:
-    """Reports the access as ended if the removal of its children is complete, and otherwise as pending."""
+    """Reports the access as revoked if the removal of its children is complete, and otherwise as pending."""
     if removing.held:
         return pending(what, removing.held[0].message)
     if removing.left:

@@ -1,6 +1,7 @@
 """Decides on the removal of an order's children: the next deletes, and what the removal still waits for.
 
-The policy of each child's controller decides whether the child may be deleted, and describes a deletion that lasts.
+The policy of each child's controller decides whether the child may be deleted, and explains why a deletion is still
+pending.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from workflows.reconcile.ownership import Marks
 from workflows.reconcile.verdict import Verdict
 
 SWEPT_WITH = "c5c3.io/swept-with"
-"""Annotation of a child that only serves children of another kind. It names that kind, and is removed with it."""
+"""Annotation of a helper child, such as a probe: the kind of children together with which it is removed."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Removing:
-    """Says how far a removal has come, and has its next writes.
+    """The progress of a removal, and its next writes.
 
     left    describes what the removal still waits for. The removal is complete when this is empty
     linger  a controller may finish within seconds, so a step that has just written waits for it
@@ -81,7 +82,7 @@ def decide_removal(
             left.append(f"{mention(body)} to be deleted: {state.message}")
             continue
         left.append(f"{mention(body)} to be gone ({controller.describe(child)})")
-    # Without the plane, most controllers have lost their credentials, so waiting for them is pointless.
+    # Without the ControlPlane, most controllers have lost their credentials, so waiting for them is pointless.
     can_finish = plane is not None or any(_controller_of(child, controllers).outlasts_plane for child in leaving)
     return Removing(writes=tuple(writes), left=tuple(left), linger=bool(left) and can_finish)
 
@@ -94,7 +95,8 @@ def _leaving(kinds: Iterable[Kind], marks: Marks, seen: Seen, keeps: Keeps) -> t
         for child in sorted(alike, key=lambda child: child.metadata.name):
             if not marks.sweeps(child.kind, child.metadata) or keeps(child.metadata.name):
                 continue
-            # A tenant's finalizer on the delivered Secret must not hold the order. The credential no longer works.
+            # A tenant's finalizer on the delivered Secret must not block the order's deletion. The credential no longer
+            # works.
             if child.deleting and _is_delivered(child, marks):
                 continue
             leaving.append(child)

@@ -16,7 +16,7 @@ from workflows.reconcile.ownership import Marks, describe_foreign_child, differe
 
 
 class Phase(Enum):
-    """Says how far a child has come. The members are ordered from worst to best."""
+    """The provisioning phase of a child. The members are ordered from worst to best."""
 
     REFUSED = "a foreign object has its name"
     COLLISION = "its external resource exists already"
@@ -28,7 +28,7 @@ class Phase(Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class ChildState:
-    """Says whether one child is ready, why not, and which writes it needs. `child` is the live object, if any."""
+    """The phase of one child, the cause if it is not ready, and its next writes. `child` is the live object."""
 
     phase: Phase
     message: str = ""

@@ -1,4 +1,9 @@
-"""Decides which planes are served: those with an External Keystone or with none, unless CobaltCore has them."""
+"""Decides which ControlPlanes c5c3-orders may manage, and detects conflicts with other ControlPlanes or CobaltCore.
+
+It manages a ControlPlane whose Keystone has `mode: External`, or that has only a database or a broker. It never manages
+one with CobaltCore's finalizer, and writes nothing while CobaltCore's operator is running. If two ControlPlanes in a
+namespace conflict, CobaltCore's wins, and otherwise the older one.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,10 @@ from workflows.reconcile.verdict import Verdict, not_ready
 
 REFERENCE_FINALIZER = "c5c3.io/orc-teardown"
 _RENEWED_WITHIN = timedelta(minutes=1)
-"""CobaltCore renews its Lease every two seconds. The rest allows for different clocks."""
+"""How long CobaltCore counts as running after renewing its Lease.
+
+It renews every two seconds, and the margin allows for clock skew.
+"""
 
 
 def is_servable(plane: Body) -> bool:
@@ -26,7 +34,7 @@ def is_servable(plane: Body) -> bool:
 
 
 def has_only_infrastructure(spec: Spec) -> bool:
-    """True for a plane with a database or a broker, and without a Keystone."""
+    """True for a ControlPlane with a database or a broker, and without a Keystone."""
     if "keystone" in (spec.get("services") or {}):
         return False
     infrastructure = spec.get("infrastructure") or {}
@@ -34,7 +42,10 @@ def has_only_infrastructure(spec: Spec) -> bool:
 
 
 def duplicate(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None:
-    """Refuses all but the oldest External plane of a namespace, because they would share one Secret for K-ORC."""
+    """Returns a False condition if another ControlPlane in the namespace takes precedence, and otherwise None.
+
+    Two External ControlPlanes in one namespace would overwrite each other's Secret for K-ORC.
+    """
     rivals = [other for other in neighbours if _is_external(other.get("spec") or {}) or _is_cobaltcores(other)]
     first = _name_of_first(rivals)
     if first in ("", plane.metadata.name):
@@ -47,7 +58,10 @@ def duplicate(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None
 
 
 def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None:
-    """Refuses all but the oldest database of a namespace, because OpenBao has one connection for each namespace."""
+    """Returns a False condition if another ControlPlane's database in the namespace takes precedence, or else None.
+
+    OpenBao has only one database connection for each namespace.
+    """
     first = _name_of_first([other for other in neighbours if ControlPlane.model_validate(other).issues_credentials])
     if first in ("", plane.metadata.name):
         return None
@@ -90,5 +104,5 @@ def _is_cobaltcores(plane: Body) -> bool:
 
 
 def _rank(plane: Body) -> tuple[bool, str, str]:
-    """Sorts CobaltCore's planes first, and then the oldest."""
+    """Sorts CobaltCore's ControlPlanes first, and then the oldest."""
     return not _is_cobaltcores(plane), plane["metadata"]["creationTimestamp"], plane["metadata"]["name"]

@@ -1,4 +1,4 @@
-"""The policies for the children of External Secrets.
+"""Decides how the children that External Secrets reconciles are deleted and retried.
 
 A PushSecret's deletion waits until its copy in the store is deleted. If the store is gone, that never happens, so the
 PushSecret is detached. `activities.delivery.stores` reads the store, because External Secrets' report is unreliable.
@@ -30,7 +30,7 @@ class _Pushes(Retrying):
 
     def failed_at(self, child: Child) -> datetime | None:
         if child.metadata.finalizers and not child.status.conditions and not child.deleting:
-            # External Secrets has begun, and has stopped without a report, as it does on a store that is being deleted.
+            # External Secrets has added its finalizer but reported nothing, as happens while the store is terminating.
             return child.metadata.creation_timestamp
         return super().failed_at(child)
 

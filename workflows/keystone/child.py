@@ -1,7 +1,8 @@
 """Decides on the state of one K-ORC child and on its next writes.
 
-Each kind turns these states into its own conditions. `workflows.keystone.provision.provisioning` handles the children
-for which K-ORC could adopt an existing resource.
+K-ORC stops reconciling a child after a terminal error. Such a child is *latched*, and `unlatch` makes K-ORC retry it.
+Each kind turns the states into its own conditions. `workflows.keystone.provision.provisioning` handles the children for
+which K-ORC could adopt an existing resource.
 """
 
 from __future__ import annotations
@@ -69,7 +70,7 @@ def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Bod
 
 
 def decide_import(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
-    """Returns the state of an import that keeps its id. It is read again after a 404, which a gateway may have sent."""
+    """Returns the state of an import by `decide_child`, but retries after a 404, which may come from a gateway."""
     state = decide_child(wanted, marks, seen)
     if state.phase is Phase.FAILED and state.child is not None and korc.vanished(state.child):
         return retry_latched(state.child, seen)
@@ -158,7 +159,7 @@ def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
 
 
 def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
-    """Unlatches a child that K-ORC has updated and then failed to read again. Returns None for any other child."""
+    """Makes K-ORC retry if it has updated a resource but failed to read it back. Returns None for any other child."""
     if not korc.refresh_overdue(child, seen.now) or not korc.unlatch_due(child, seen):
         return None
     message = f"{mention(reference_to(child))} was updated, and K-ORC has yet to read it again."
@@ -166,7 +167,7 @@ def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
 
 
 def retry_latched(child: Child, seen: Seen) -> ChildState:
-    """Returns FAILED with the error on which K-ORC has stopped, and with an unlatch if the next attempt is due."""
+    """Returns FAILED with K-ORC's terminal error. Once the backoff has passed, it adds the write that retries."""
     message = f"K-ORC has stopped on {mention(reference_to(child))}: {korc.terminal_error(child)}"
     if not korc.unlatch_due(child, seen):
         return ChildState(phase=Phase.FAILED, message=f"{message} (tried again after a pause)", child=child)
@@ -198,7 +199,8 @@ def blocked(
 ) -> Decision:
     """Returns the False condition `type_` for a child that is not ready. The decision has no writes.
 
-    On an External plane, a known error of K-ORC, such as a refused login, replaces the reason and the message.
+    On an External ControlPlane, a known error of K-ORC, such as a rejected credential, replaces the reason and the
+    message.
 
     waited_on  the children on which to look for such an error, by default the blocker
     note       is appended to the message
@@ -238,8 +240,8 @@ def unlatch(child: Child, now: datetime) -> Write:
 def switch_login(child: Child, login: Body | None) -> tuple[Write, ...]:
     """Returns the patch that sets the child's `cloudCredentialsRef` to `login`, or no write if it has that value.
 
-    A deletion needs this, because K-ORC logs in before it releases any object, even an import. An outdated login would
-    block the deletion forever.
+    A deletion needs this, because K-ORC logs in before it releases any object, even an import. An outdated credential
+    would block the deletion forever.
     """
     if login is None or child.spec.get("cloudCredentialsRef") == login:
         return ()
@@ -262,10 +264,10 @@ def detach(child: Child) -> Write:
 
 
 def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
-    """Detaches a child whose name a foreign resource may have, and removes its login in the same write.
+    """Detaches a child whose name may belong to a foreign resource, and removes its credential in the same write.
 
-    Any write wakes K-ORC. With a login, it would first adopt or change the resource of that name. `switch_login`
-    restores the login once the child is being deleted.
+    Any write wakes K-ORC. With a working `cloudCredentialsRef`, it would first adopt or change the resource of that
+    name. `switch_login` restores the reference once the child is being deleted.
     """
     spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": _NO_LOGIN}
     return patch(reference_to(child), {"spec": spec}, act=Act.DETACH, log=log)
@@ -315,7 +317,7 @@ def _blocking_dependents(child: Child, marks: Marks, seen: Seen) -> list[Child]:
 
 
 def _delete_dependent(dependent: Child, now: datetime) -> tuple[Write, ...]:
-    """Returns the next write that deletes the child. One from a backup first needs a finalizer that K-ORC removes."""
+    """Returns the next write toward deleting a child. A restored child first needs its finalizers repaired."""
     if writes := drop_restored_finalizers(dependent):
         return writes
     if waiting := check_has_finalizer(dependent, now):

@@ -1,4 +1,4 @@
-"""The consent gate of a KeystoneService, and the verdicts of undeclared blocks."""
+"""Checks that a namespace may register services, and builds the conditions for blocks that the spec omits."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ BLOCKS = {
 
 
 def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.Gate | None:
-    """Returns the reason to freeze the order, or None if the plane exists and lets this namespace register services."""
+    """Returns why the order is frozen, or None if its ControlPlane allows the namespace to register services."""
     if plane is None:
         return gates.plane_not_found(plane_key)
     if plane.registers(order.namespace):
@@ -42,7 +42,7 @@ _GATED = frozenset({gates.CONTROL_PLANE_NOT_FOUND, gates.WAITING_FOR_ADMIN_CREDE
 
 
 def was_swept(status: dict[str, Any], generation: int, block: str) -> bool:
-    """True if the status proves that the spec of this `generation` declares all remaining children of the block.
+    """True if the status proves that the block has no children left over from a spec before `generation`.
 
     The block's condition proves that by being True at this generation, with one exception. While a gate stops the
     order, it reports an undeclared block as True without reading any children. So the result is False if any condition

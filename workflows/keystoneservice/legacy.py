@@ -1,4 +1,4 @@
-"""Serves the deliveries and the workflow histories of KeystoneServices that earlier releases have left.
+"""Keeps KeystoneServices compatible with the ExternalSecrets and workflow histories of earlier releases.
 
 Those releases did not copy the order's labels and annotations to the ExternalSecret. Adding them makes External Secrets
 fetch from OpenBao, and an upgrade must not cause a fetch for every order at once. So they are *deferred*: the
@@ -23,7 +23,8 @@ DEFERRED = "c5c3.io/deferred-metadata"
 def is_metadata_deferred(order: ServiceOrder, seen: Seen) -> bool:
     """True if the ExternalSecret may still go without the order's labels and annotations.
 
-    That is so if an earlier release has made the delivery, and the order's labels and annotations are unchanged since.
+    That is so if an earlier release has created the delivery, and the order's labels and annotations are unchanged
+    since.
     """
     source = seen.of(delivery.source_secret(order))
     digest = order.inherited.digest
@@ -36,7 +37,7 @@ def is_metadata_deferred(order: ServiceOrder, seen: Seen) -> bool:
 
 
 def with_deferral_recorded(source: Body, order: ServiceOrder, seen: Seen) -> Body:
-    """Notes on the source Secret's manifest that the ExternalSecret may still lack the order's labels, if it may."""
+    """Adds the `DEFERRED` annotation to the source Secret's manifest while `is_metadata_deferred` is True."""
     if not is_metadata_deferred(order, seen):
         return source
     return Inherited(annotations={DEFERRED: order.inherited.digest}).onto(source)

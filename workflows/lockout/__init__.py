@@ -1,1 +1,1 @@
-"""The workflow that carries out a lockout, and its decisions. `workflows.api.lockout` has the record."""
+"""The workflow and decisions of a lockout (`c5c3-orders revoke`). `workflows.api.lockout` models its Lease."""

@@ -15,7 +15,10 @@ PRIORITY = Priority(priority_key=1)
 """A worker takes the tasks of a lockout before those of any order."""
 
 LONGEST_RUN = timedelta(minutes=15)
-"""Ends a run that no worker takes, as after a change of the task queue. The watcher then starts another."""
+"""The run timeout.
+
+It closes a run that no worker picks up, as after a change of the task queue. The watcher then starts a new run.
+"""
 
 
 class LeaseRef(Model):
@@ -26,6 +29,6 @@ class LeaseRef(Model):
 
 
 class Next(Model):
-    """The result of a pass. `seconds` is the pause before the next one, or None if nothing is left to wait for."""
+    """The result of `enforce_lockout`. `seconds` is the delay before it runs again, or None if nothing is pending."""
 
     seconds: float | None = None

@@ -7,7 +7,7 @@ from workflows.api import kinds
 from workflows.declaration.steps import Cutoff
 
 DISABLE_USER = Cutoff("disable its user", kinds.KORC_USER, first=True)
-"""It comes first, because Keystone then refuses all of the user's logins."""
+"""Runs first, because Keystone then rejects all of the user's credentials at once."""
 REVOKE_CREDENTIALS = Cutoff(
     "delete its application credentials", kinds.KORC_APPLICATION_CREDENTIAL, traces=(kinds.KORC_PROJECT, kinds.SECRET)
 )

@@ -3,10 +3,11 @@
     revoke   Taking -> Taken
     --undo   GivingBack -> Restoring -> Restored
 
-A step of an order that was admitted before the lockout may still write. An order's steps have ended once it reports
-`AccessRevoked`. So Taking and GivingBack last until a pass finds nothing to do after all orders have reported that.
+A *pass* is one execution of the lockout's activity over all orders of the namespace.
 
-In Restoring the gate is open, and the orders replace their credentials as they replace lost ones.
+A step that started before the lockout may still write, until its order reports `AccessRevoked`. So Taking and
+GivingBack last until a pass finds nothing to do after all orders have reported that. In Restoring the orders are
+reconciled again, and replace their revoked credentials as they would replace lost ones.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from workflows.reconcile.gates import ACCESS_REVOKED, Gate
 from workflows.reconcile.order import OrderRef
 
 REFUSED_SECONDS = 45.0
-"""How long the orders have to report the lockout. A step that has begun ends sooner, with all its retries."""
+"""How long to wait for the orders to report the lockout. A running step finishes sooner, even with retries."""
 RESTORED_SECONDS = 180.0
 """How long the orders have to become Ready."""
 KEPT_SECONDS = 60.0
@@ -38,7 +39,7 @@ _LONGEST_PAUSE = 60.0
 _SAME_FAULT_SECONDS = 15.0
 """How long an undo waits for an order with a fault that is expected to stay. It may still be on its way to Ready."""
 _NOT_ALLOWED = "NotAllowed"
-"""The end of each reason with which a step reports that the plane does not allow a role, a group or the like."""
+"""The suffix of the reasons which report that a ControlPlane does not allow something, such as a Keystone role."""
 _ALL_KINDS = "all kinds"
 _ORDERS = "the orders"
 _MOST_RECORDED = 1000
@@ -48,7 +49,7 @@ _MOST_PROJECTS = 300
 
 @dataclass(frozen=True)
 class TenantOrder:
-    """An order in the locked-out namespace that is not being deleted, with its plane and its conditions.
+    """An order in the locked-out namespace, with its ControlPlane and conditions. It is not being deleted.
 
     had_role  it is a KeystoneRoleAssignment whose status has the ids of a grant
     """
@@ -118,7 +119,7 @@ class TenantOrder:
 
     @property
     def fault_key(self) -> str:
-        """Returns `<uid>/<reason>`, by which an undo recognises a fault that the order had before the lockout."""
+        """Returns `<uid>/<reason>`, by which an undo recognizes a fault that the order had before the lockout."""
         unmet = self.unmet_condition
         reason = unmet.reason if unmet else ""
         return f"{self.meta.uid}/{reason}"
@@ -137,7 +138,7 @@ class TenantOrder:
 
 @dataclass(frozen=True)
 class Tenant:
-    """The namespace's orders that name one of the planes.
+    """The namespace's orders that name one of the ControlPlanes.
 
     unread   the error if its cluster could not be read
     read_at  when they were read, if that may have been long before the decision
@@ -179,14 +180,14 @@ def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
 
 
 def disabled_projects(lockout: Lockout, accesses: Sequence[Access]) -> frozenset[str]:
-    """Returns the record of the projects that the lockout has disabled, including those of this pass."""
+    """Returns the Lease's list of disabled projects, extended by those that this pass has disabled."""
     entries = [project_entry(access) for access in accesses if access.project_id]
     return frozenset(list(dict.fromkeys([*sorted(lockout.projects), *entries]))[:_MOST_PROJECTS])
 
 
 def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
-    """Returns the report after a pass that takes access away. `tenant` must have been read before that pass."""
-    # An order that is created later is refused from its start, and must not reopen the phase.
+    """Returns the report after a pass that revokes access. `tenant` must have been read before that pass."""
+    # An order that is created later never runs a step, so it must not reopen the phase.
     waits = [] if report.phase is LockoutPhase.TAKEN else _not_yet_stopped(tenant, report, now)
     entries = [*accesses, *waits]
     phase = LockoutPhase.TAKING if any(entry.pending for entry in entries) else LockoutPhase.TAKEN
@@ -196,7 +197,7 @@ def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now
 def after_giving_back(
     lockout: Lockout, report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime
 ) -> Report:
-    """Returns the report after a pass that gives access back."""
+    """Returns the report after a pass that restores access."""
     # The orders' status has to show the lockout first, or a status from before it would count as restored.
     waits = [wait for wait in _not_yet_stopped(tenant, report, now) if wait.pending]
     entries = [*accesses, *_projects_without_child(lockout, accesses), *waits]
@@ -208,7 +209,7 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
     """Returns the report while the orders become Ready again. It has the earlier entries, and one for each order."""
     entries = [entry for entry in report.accesses if entry.what not in (WHOLE_ORDER, _ORDERS)]
     unusable = {entry.order for entry in entries if entry.final}
-    # The lockout has ended access that had outlasted the plane's consent, and no order can give it again.
+    # These orders had kept access that the ControlPlane no longer allows, so they cannot restore it.
     unusable |= {order.title for order in tenant.orders if order.lacks_consent}
     orders = [_restored(lockout, order, unusable, _age(report, now)) for order in tenant.orders]
     if tenant.unread:
@@ -221,13 +222,13 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
 
 
 def without_plane(lockout: Lockout, report: Report, now: datetime) -> Report:
-    """Returns the report for a namespace without a ControlPlane, whose servers and logins are then unknown.
+    """Returns the report for a namespace without a ControlPlane, whose servers and credentials are then unknown.
 
-    The request still applies to a plane that is created there later.
+    The request still applies to a ControlPlane that is created there later.
     """
     message = f"namespace {lockout.plane_namespace} has no ControlPlane"
     if report.phase is LockoutPhase.GIVING_BACK:
-        # The undo must not end, because that deletes the Lease while users may still be disabled.
+        # The undo must not finish, because that deletes the Lease while users may still be disabled.
         return report.model_copy(update={"trouble": message})
     entry = Access(order=_ALL_KINDS, what="all access", final=True, message=message)
     return _entering(report, LockoutPhase.RESTORED if lockout.undo else LockoutPhase.TAKEN, now).listing([entry])
@@ -261,7 +262,7 @@ def _not_yet_stopped(tenant: Tenant, report: Report, now: datetime) -> list[Acce
         return [entry.model_copy(update={"done": is_late})]
     silent = [order for order in tenant.orders if not order.reports_lockout and not order.frozen_by]
     if is_late:
-        # An order that was created during the phase is refused from its start, and may not have had time to say so.
+        # An order that was created during the phase never runs a step, even if it has not reported that yet.
         silent = [order for order in silent if not order.is_created_after(report.entered)]
     message = f"it has not reported {ACCESS_REVOKED} yet, so one of its steps may still write"
     return [Access(order=order.title, what=WHOLE_ORDER, final=is_late, message=message) for order in silent]
@@ -287,7 +288,7 @@ def _projects_without_child(lockout: Lockout, accesses: Sequence[Access]) -> lis
 def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: float) -> Access:
     """Returns the report's entry for one order after an undo: done, still awaited, or given up with a cause.
 
-    unusable  the titles of the orders that lack consent, or whose user, project or endpoint the undo has not enabled
+    unusable  the titles of the orders that are not allowed, or whose user, project or endpoint the undo has not enabled
     """
     entry = Access(order=order.title, what=WHOLE_ORDER)
     if order.complete:

@@ -4,9 +4,9 @@ An undo must not enable what Keystone's administrator had disabled. So an import
 that disables the child records the result in an annotation. The record stays until the resource is enabled again.
 
 K-ORC makes the resource match the child's whole spec. Unlike an order's writes
-(`workflows.keystone.provision.updates`), this one does not wait for a name or URL that was changed by hand to be
-changed back, because the access has to end. A project keeps its tags and its description: each write to it follows an
-import, and carries both as imported.
+(`workflows.keystone.provision.updates`), this one does not wait for a name or URL that was changed manually to be
+changed back, because the access has to be revoked. A project keeps its tags and its description: each write to it
+follows an import, and carries both as imported.
 """
 
 from __future__ import annotations
@@ -107,12 +107,12 @@ def recorded(child: Child) -> Before | None:
     if value not in tuple(Before):
         return None
     if missing_id and missing_id != child.status.id:
-        return None  # `gone <id>` is about a former resource, and K-ORC has got another since
+        return None  # `gone <id>` is about a previous resource, and K-ORC has got another since
     return Before(value)
 
 
 def forgetting_read(child: Child) -> dict[str, Any] | None:
-    """Returns the patch after which the lockout reads a restored child's resource again. None if it will anyway."""
+    """Returns a patch that makes the lockout read a restored child's resource again, or None if it will anyway."""
     if _READ_FOR not in child.metadata.annotations:
         return None
     return {"metadata": {"annotations": {_READ_FOR: None}}}
@@ -156,7 +156,7 @@ def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: S
 
 def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
     """Imports the resource to record whether it was enabled, and then disables it."""
-    if not lookup.is_importable(child.status.id):  # K-ORC's last report has to do
+    if not lookup.is_importable(child.status.id):  # fall back to the child's own status
         disabling = _disable(child, _state_to_record(child, reported=child), request, children, None)
         return pending(what, "It is about to be disabled.", [disabling])
 
@@ -164,7 +164,7 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     if isinstance(probe, Progress):
         return probe
     if _state_in(probe) is _state_in(child) is Before.DISABLED and _is_latched_as_disabled(child):
-        # As after a restore. A write of the spec would wake K-ORC, which undoes an administrator's rename.
+        # This happens after a restore. Writing the spec would wake K-ORC, which would undo an administrator's rename.
         was_read = annotate(reference_to(child), _READ_FOR, request)
         return pending(what, "It is still disabled.", [was_read, write(Act.DELETE, reference_to(probe))])
     is_enabled_by_hand = _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child)
@@ -205,7 +205,8 @@ def read_and_write(
 def wait_for_korc(what: str, message: str, child: Child, children: Manifests, seen: Seen) -> Progress:
     """Reports that K-ORC has work left on the child, and removes what would keep K-ORC from finishing it.
 
-    The plane's login may have got another name. The order is locked out, so it does not update its children.
+    For example, the Secret with the ControlPlane's credential may have been renamed. The order is locked out, so it
+    does not update its children.
     """
     writes = switch_login(child, children.plane.managed_cred_ref)
     if not writes:
@@ -264,7 +265,7 @@ def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests,
 def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *, enabled: bool) -> Progress:
     """Returns done once the child's status has this value of `enabled`, and pending until then.
 
-    The result is impossible if Keystone has refused the change for good.
+    The result is impossible if Keystone has permanently rejected the change.
     """
     # The child need not be up to date: another change may be pending, such as a password whose Secret is lost.
     if korc.is_reported(child) and child.status.resource.get("enabled") is enabled:
@@ -308,7 +309,7 @@ def _write(
 ) -> Write:
     """Returns the patch that sets `enabled` in the child's spec. `probe` has just read the resource.
 
-    It also sets the plane's current `cloudCredentialsRef`, because a frozen order does not keep that up to date.
+    It also sets the ControlPlane's current `cloudCredentialsRef`, because a frozen order does not keep that up to date.
     """
     by_hand = adoption.changed_by_hand(child, probe) if probe else {}
     change = {

@@ -1,7 +1,7 @@
-"""Decides on an order's roles and application credentials during a lockout.
+"""Revokes an order's Keystone role assignments and application credentials during a lockout.
 
 Both are deleted as in a teardown, with Keystone's confirmation (`workflows.keystone.teardown.revocation`). An undo
-writes nothing, because the order makes them again like any lost child.
+writes nothing, because the order creates them again like any lost child.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from workflows.logins.credentials import decide_revocations
 from workflows.reconcile.observed import Seen
 
 _ASSIGNMENT = "assign"
-"""The start of the suffix of an assignment and of its probes, in both kinds that have them."""
+"""What follows the order's prefix in the names of a RoleAssignment and of its probes."""
 
 _CREDENTIALS = "application credentials"
 _IN_DOUBT = "Keystone has yet to show whether the user still exists."
@@ -37,7 +37,8 @@ def decide_roles(children: Manifests, seen: Seen, first: Removing | None = None)
     if _user_is_in_doubt(seen):
         return pending(_roles(seen), _IN_DOUBT)
 
-    # An order could not grant a role on another scope again. Its user is disabled, which ends that access too.
+    # Keep Keystone roles on other scopes, because an order could not grant them again. Disabling the user revokes that
+    # access too.
     on_other_scopes = tuple(
         child.metadata.name for child in seen.of_kind(KORC_ROLE_ASSIGNMENT) if korc.grants_outside_projects(child)
     )
@@ -54,8 +55,8 @@ def decide_roles(children: Manifests, seen: Seen, first: Removing | None = None)
 def _user_is_in_doubt(seen: Seen) -> bool:
     """True if K-ORC reports the order's user as gone, and that is not proved yet.
 
-    The report may be a gateway's 404 to the write that disables the user. Roles and credentials are not revoked
-    meanwhile, because a revocation takes a missing user for proof that the access has ended.
+    The report may be a gateway's 404 to the write that disables the user. Role assignments and credentials are not
+    revoked meanwhile, because a revocation takes a missing user for proof that the access is gone.
     """
     users = (user for user in seen.of_kind(KORC_USER) if not adoption.is_kept(user))
     return any(map(disabling.is_in_doubt, users))
@@ -69,13 +70,13 @@ def _roles(seen: Seen) -> str:
 
 
 def _role_names(seen: Seen) -> list[str]:
-    """Returns the names of the order's roles, from their imports, which stay during a lockout."""
+    """Returns the names of the order's Keystone roles, from their imports, which stay during a lockout."""
     filters = map(korc.import_filter, seen.of_kind(KORC_ROLE))
     return sorted(filter_["name"] for filter_ in filters if "name" in filter_)  # a probe imports by id
 
 
 def decide_request(children: Manifests, seen: Seen) -> Progress:
-    """Records on the login's Secret that all credentials so far are revoked, and requests the next generation.
+    """Marks all existing application credentials as revoked, on K-ORC's Secret, and requests the next generation.
 
     The lockout does this before it deletes them, so that the order does not report them as lost.
     """
@@ -99,7 +100,7 @@ def decide_credentials(children: Manifests, seen: Seen) -> Progress:
 
 
 def decide_secrets(children: Manifests, seen: Seen) -> Removing:
-    """Deletes the Secrets that hold the values of the application credentials. Call it once the credentials are gone.
+    """Deletes the Secrets of the application credentials. Call it once the credentials are gone.
 
     If they stayed, an order that has lost its status would create generation 1 again with the revoked value.
     """

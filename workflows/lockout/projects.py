@@ -1,6 +1,6 @@
 """Decides on an order's project during a lockout with `--disable-projects`.
 
-Keystone issues no token for a disabled project, whoever has a role on it. Only a project that the order has made is
+Keystone issues no token for a disabled project, whoever has a role on it. Only a project that the order has created is
 disabled, also if it is retained. An existing project is never changed.
 """
 
@@ -26,7 +26,7 @@ SUFFIX = "project"
 
 
 def decide_project(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
-    """Disables the project that the order has made, or enables it again for an undo."""
+    """Disables the project that the order has created, or enables it again for an undo."""
     return disabling.without_helpers(_decide(children, lockout, seen), children, seen)
 
 
@@ -52,11 +52,11 @@ def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
 
 
 def is_made(project: Child) -> bool:
-    """True if the child manages a project that its order has made, or that K-ORC may still make."""
+    """True if the child manages a project that its order has created, or that K-ORC may still create."""
     if not adoption.is_managed(project):
         return False
     if has_no_login(project):
-        return False  # a teardown has let go of it, and its project may be foreign
+        return False  # a teardown has detached it, and its project may be foreign
     return bool(project.status.id) or korc.may_recover(project)
 
 

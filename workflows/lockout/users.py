@@ -1,6 +1,6 @@
 """Decides on an order's user during a lockout.
 
-The user is disabled, so Keystone refuses its password, its tokens and its application credentials. An undo sets a new
+The user is disabled, so Keystone rejects its password, its tokens and its application credentials. An undo sets a new
 password before it enables the user, so the old one never works again, even if no order delivers the new one. The new
 password is an ordinary generation (`workflows.logins.passwords`), which the order takes over like a finished rotation.
 """
@@ -22,7 +22,7 @@ from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.observed import Seen, reference_to
 
 _MADE_BY = "c5c3.io/made-by-undo"
-"""Annotation of a password's Secret: the time of the undo that has made it."""
+"""Annotation of a password's Secret: the time of the undo that has created it."""
 
 
 def decide_user(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
@@ -67,7 +67,7 @@ def _gives_access(user: Child, seen: Seen) -> bool:
 
 
 def _is_admin(user: Child, children: Manifests, seen: Seen) -> bool:
-    """True if the order's user is the plane's admin. That happens if a plane is edited to use an ordered user."""
+    """True if the order's user is the ControlPlane's admin, as after an edit of the ControlPlane to use that user."""
     plane = children.plane
     if keystone_name_key(adoption.name_of(user)) != keystone_name_key(plane.admin_user):
         return False

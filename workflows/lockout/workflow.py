@@ -1,7 +1,7 @@
-"""Repeats the pass of one lockout until nothing is left to wait for.
+"""The workflow behind `c5c3-orders revoke`, which revokes or restores all access of one namespace.
 
-All state is on the Lease, so a run may end at any point. The watcher starts the next one: after a change of the request
-or of a child, and at intervals.
+The request and its progress are stored on a Lease, so a run can stop at any point without losing state. The watcher
+starts a new run when the request or a child changes, and periodically.
 """
 
 from __future__ import annotations
@@ -17,12 +17,17 @@ with workflow.unsafe.imports_passed_through():
     from workflows.reconcile.payloads import RETRY
 
 _PASSES = 40
-"""The passes of one run, which keeps its history below 500 events."""
+"""How often a run executes the activity before it continues as new. This keeps its history below 500 events."""
 _HEARTBEAT_TIMEOUT = timedelta(seconds=90)
 
 
 @workflow.defn(name=contract.WORKFLOW, failure_exception_types=[workflow.NondeterminismError])
 class LockoutRun:
+    """Repeats the activity `enforce_lockout` until a revocation, or its undo, has nothing left to wait for.
+
+    The activity returns the delay before its next execution. The signal `changed` cuts that delay short.
+    """
+
     def __init__(self) -> None:
         self._changed = False
 

@@ -1,8 +1,10 @@
-"""The record of a refused login on the login's Secret, and when that login is tried again.
+"""Decides when K-ORC retries a user's password after Keystone has rejected it.
 
-Keystone refuses a wrong password and a locked-out user in the same words. A lockout passes, and unbounded tries with a
-wrong password would cause one. So the login is tried three more times, spread over the grace period, at whose end the
-delivered credential expires. A person's resync tries it too, and does not count.
+The rejection is recorded in annotations on the Secret that K-ORC authenticates with. Clearing them starts a retry.
+
+Keystone returns the same error for a wrong password and a locked-out user. A lockout expires, so a retry can succeed,
+but unlimited retries with a wrong password would cause a lockout. So there are three retries, spread over the grace
+period before the delivered credential expires. A manual resync also retries, and does not count toward that limit.
 """
 
 from __future__ import annotations
@@ -19,19 +21,19 @@ from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.times import parsed, rfc3339
 
 REFUSED = "c5c3.io/refused-login"
-"""Annotation of the Secret: the digest of the login that Keystone has refused."""
+"""Annotation of the Secret: the digest of the credential that Keystone has rejected."""
 
 CAUSE = "c5c3.io/refused-for"
 """Annotation of the Secret: `user` or `project` if that was disabled, else `password`."""
 
 REFUSED_AT = "c5c3.io/refused-at"
-"""Annotation of the Secret: the time of the last refusal. 0.4.0 wrote none."""
+"""Annotation of the Secret: the time of the last rejection. Release 0.4.0 did not write it."""
 
 _RETRIES = "c5c3.io/login-retries"
-"""Annotation of the Secret: the number of automatic tries and the login's digest, such as `2 for 0f3a…`."""
+"""Annotation of the Secret: the number of automatic retries and the credential's digest, such as `2 for 0f3a…`."""
 
 NO_REFUSAL: Mapping[str, None] = dict.fromkeys((REFUSED, CAUSE, REFUSED_AT))
-"""The annotations of a patch that removes the record, so that the login is offered again."""
+"""The annotations for a merge patch that clears a recorded rejection, so that K-ORC logs in again."""
 
 _MOST_RETRIES = 3
 _SHORTEST_PAUSE = timedelta(minutes=1)
@@ -40,7 +42,10 @@ _CAUSES = "The user may be locked out for a while, have no role on the project, 
 
 @dataclass(frozen=True)
 class Refusal:
-    """A refused login whose user and project are not known to be disabled. `secret` has its record."""
+    """Schedules the retries of a rejected password whose user and project are not known to be disabled.
+
+    The annotations of `secret` record the rejection.
+    """
 
     secret: Child
     grace_period: timedelta
@@ -48,7 +53,7 @@ class Refusal:
 
     @property
     def next_try(self) -> datetime | None:
-        """Returns the time of the next automatic try, or None if they are used up."""
+        """Returns the time of the next automatic retry, or None if no retries are left."""
         if self._retries >= _MOST_RETRIES:
             return None
         if self._refused_at is None:
@@ -57,7 +62,10 @@ class Refusal:
         return self._refused_at + max(timedelta(seconds=seconds), _SHORTEST_PAUSE)
 
     def retry(self) -> Write | None:
-        """Returns the patch that removes the record, if a try is due."""
+        """Returns a patch that clears the Secret's `refused-login` annotations, so that K-ORC logs in again.
+
+        It returns None until a retry is due or a resync requests one.
+        """
         annotations: dict[str, str | None] = dict(NO_REFUSAL)
         if self.next_try is not None and self.next_try <= self.seen.now:
             annotations[_RETRIES] = f"{self._retries + 1} for {self._digest}"
@@ -67,7 +75,7 @@ class Refusal:
         return patch(reference_to(self.secret), change, log="trying the user's refused login again")
 
     def message(self, order_id: str, user_order_id: str) -> str:
-        """Returns the causes and next steps. The arguments are the workflow ids of this order and of its user's."""
+        """Describes the possible causes and fixes, given the workflow ids of this order and of the user's order."""
         resync = f"`c5c3-orders resync {order_id}`"
         if self.next_try is None:
             when = f"It was tried {_MOST_RETRIES} more times, and only {resync} tries it again"
@@ -80,7 +88,7 @@ class Refusal:
 
     @property
     def _is_resynced(self) -> bool:
-        """True if a person has asked for this reconciliation, and the refusal is not the result of that."""
+        """True if this reconciliation is a manual resync that began after the last rejection."""
         resync_at = self.seen.resync_at
         return resync_at is not None and (self._refused_at is None or self._refused_at < resync_at)
 
@@ -94,18 +102,18 @@ class Refusal:
 
     @property
     def _retries(self) -> int:
-        """Returns the tries with this login. Those with an earlier password do not count."""
+        """Returns the number of retries with the current credential. A new password resets it."""
         recorded = re.fullmatch(r"([0-9]) for (.*)", self.secret.metadata.annotations.get(_RETRIES, ""))
         return int(recorded[1]) if recorded and recorded[2] == self._digest else 0
 
 
 def forget_retries(secret: Child | None) -> tuple[Write, ...]:
-    """Returns the patch that clears the count, for a login with which K-ORC has just made a credential."""
+    """Returns a patch that resets the retry count, for use after K-ORC has authenticated successfully."""
     if secret is None or _RETRIES not in secret.metadata.annotations:
         return ()
     return (patch(reference_to(secret), {"metadata": {"annotations": {_RETRIES: None}}}),)
 
 
 def is_reported(status: Mapping[str, Any]) -> bool:
-    """True if an order's status reports a login that a resync would try again. The audit cannot read the Secret."""
+    """True if an order's status reports a rejected password. It is for callers that cannot read the Secret."""
     return any(_CAUSES in condition.get("message", "") for condition in status.get("conditions") or ())

@@ -1,10 +1,13 @@
-"""Schema names, and the OpenBao roles that create, check and drop a schema.
+"""Validates schema names, and builds the SQL scripts that create, check and drop a schema.
+
+The worker has no connection to MariaDB, so it runs SQL through OpenBao. A *script* is an OpenBao database role whose
+creation statements contain that SQL and create no user. Reading a credential from the OpenBao role runs the statements,
+and returns any server error. A check in a script fails by raising the SQL error `TAKEN`, for which `Session.run`
+returns False.
+
+An order marks its schema by storing a *key* as the schema's comment. A schema with another comment is *foreign*.
 
 The only user input in the statements is the schema's name, which has been validated as an identifier.
-
-Only the MariaDB has the list of existing schemas, and it is reached through OpenBao. Reading a role's credential runs
-the role's statements and returns any server error. A schema is claimed that way: it is created with the order's key as
-its comment, and a schema with another comment makes the statements fail with `TAKEN`. These roles create no user.
 """
 
 from __future__ import annotations
@@ -35,10 +38,10 @@ def is_reserved(schema: str) -> bool:
 
 
 def claiming(schema: str, key: str, keystone_namespace: str, *, is_new: bool = False) -> Role:
-    """Returns the role that creates the schema with this key. It fails with `TAKEN` if the schema is foreign.
+    """Returns a script that creates the schema with `key` as its comment, and fails if the schema is foreign.
 
-    is_new  it first removes the connections and locked users of an earlier schema, because MariaDB keeps their rights
-            by the schema's name. It also fails if one of them stays, or if a user of that schema can still log in
+    is_new  first remove the connections and locked users of an earlier schema, because MariaDB keeps their privileges
+            by schema name. The script fails if one remains, or if a user of that schema can still log in
     """
     create = f"CREATE DATABASE IF NOT EXISTS `{schema}` CHARACTER SET {CHARACTER_SET} COMMENT '{key}'"
     check = _fail_if_foreign(schema, key)
@@ -52,36 +55,36 @@ def claiming(schema: str, key: str, keystone_namespace: str, *, is_new: bool = F
 
 
 def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool) -> Role:
-    """Returns the role that drops the schema with this key.
+    """Returns a script that drops the schema if its comment is `key`.
 
     It fails with `TAKEN` if the schema is foreign, or has tables and `with_data` is False.
     """
     checks = [_fail_if_foreign(schema, key)]
     if not with_data:
         checks.append(fail_if_any(_select_tables(schema)))
-    # An event may have started since the revocation, and its transaction would hold the schema.
+    # A scheduled event may have started since the revocation, and its transaction would block the DROP.
     return statement_role(keystone_namespace, *checks, users.stop_events(schema), _drop(schema))
 
 
 def owning(schema: str, key: str, keystone_namespace: str) -> Role:
-    """Returns the role that fails with `TAKEN` if the schema is foreign. It changes nothing on the server."""
+    """Returns a read-only script that fails if the schema is foreign. A missing schema passes."""
     return statement_role(keystone_namespace, _fail_if_foreign(schema, key))
 
 
 def present(schema: str, key: str, keystone_namespace: str) -> Role:
-    """Returns the role that fails with `TAKEN` if the schema is foreign or missing. It changes nothing."""
+    """Returns a read-only script that fails if the schema is foreign or missing."""
     marked = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT='{key}'"
     return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({marked})"))
 
 
 def existing(schema: str, keystone_namespace: str) -> Role:
-    """Returns the role that fails with `TAKEN` if no schema has the name. It changes nothing."""
+    """Returns a read-only script that fails if the schema is missing. A foreign schema passes."""
     named = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}'"
     return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({named})"))
 
 
 def clearing(schema: str, keystone_namespace: str) -> Role:
-    """Returns the role that drops the schema if mariadb-operator has recreated it and it is still empty.
+    """Returns a script that drops the schema if mariadb-operator has recreated it and it is still empty.
 
     The operator recreates a manually dropped schema after some time, with `COLLATION` and without a comment.
     """
@@ -90,17 +93,20 @@ def clearing(schema: str, keystone_namespace: str) -> Role:
 
 
 def recreated(schema: str, keystone_namespace: str) -> Role:
-    """Returns the role that fails with `TAKEN` unless mariadb-operator has made the schema. It changes nothing."""
+    """Returns a read-only script that fails if the schema exists and mariadb-operator did not create it."""
     return statement_role(keystone_namespace, fail_if_any(_select_if_made_by_hand(schema)))
 
 
 def freeing(schema: str, keystone_namespace: str) -> Role:
-    """Returns the role that removes the connections and locked users of a schema, if that schema is gone."""
+    """Returns a script that cleans up after a dropped schema: it closes its connections and drops its locked users.
+
+    Otherwise they would have access to the next schema of that name. The script does nothing if the schema exists.
+    """
     return statement_role(keystone_namespace, users.free_name(schema))
 
 
 def marking(schema: str, key: str) -> str:
-    """Returns the statement with which a person marks the schema as that of the order with this key."""
+    """Returns the SQL statement with which an administrator assigns the schema to the order that has this key."""
     return f"ALTER DATABASE `{schema}` COMMENT '{key}'"
 
 

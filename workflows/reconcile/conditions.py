@@ -1,4 +1,4 @@
-"""Computes the status patch that lays our conditions and fields over the live status.
+"""Computes the patch that merges our conditions and fields into an order's live status.
 
 An unchanged status is not written, because that would wake every watch on the order.
 """
@@ -88,8 +88,8 @@ def changes(
     wanted: dict[str, Any] = {"observedGeneration": generation, **fields}
     patch = {key: _replacing(live.get(key), value) for key, value in wanted.items() if live.get(key) != value}
     if list(updated.values()) != list(stored.values()):
-        # The column Reason of `kubectl get -o wide` shows the first False condition. That is to be the cause, so
-        # `Ready` comes last, unless the cause is a pause.
+        # The Reason column of `kubectl get -o wide` shows the first False condition. `Ready` comes last so that the
+        # column shows the cause, unless that cause is a pause.
         aggregate = updated.pop(READY)
         patch["conditions"] = [aggregate, *updated.values()] if reason == PAUSED else [*updated.values(), aggregate]
     return patch or None

@@ -30,9 +30,9 @@ class Act(Enum):
 class Write:
     """A write that a decision requests. `namespace` and `name` identify the child; a claim has the Lease's name.
 
-    exact  the write is refused if the object has changed since it was read
-    log    a line to log after the write
-    context  introduces the error if the write fails
+    exact    the write fails if the object has changed since it was read
+    log      a line to log after the write
+    context  the prefix of the error message if the write fails
     """
 
     act: Act
@@ -53,7 +53,7 @@ class Write:
 class Decision:
     """A verdict and the next writes. The step decides again after these writes.
 
-    writes  the writes in order; those with the same act and kind may run side by side
+    writes  the writes in order; those with the same act and kind may run concurrently
     fields  the status fields to set
     linger  a controller may respond within seconds, so a step that has just written waits for it
     """

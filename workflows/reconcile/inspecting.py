@@ -1,4 +1,7 @@
-"""The input and result of an inspection (`workflows.declaration.inspection`), and the state that its run keeps."""
+"""The input, result and workflow state of an inspection, which checks for drift at a resync.
+
+`workflows.declaration.inspection` explains how a kind declares one.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ class InspectionState(Model):
     asked_at       when the last inspection began
     failure        why the last inspection failed
     failing_since  since when inspections have failed
-    refused        the failure was a refused login, which is tried again only at a resync or after a gate's refusal
+    refused        authentication has failed. It is retried only at a resync, or after a gate has stopped the order
     """
 
     wanted: bool = False

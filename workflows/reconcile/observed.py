@@ -17,7 +17,7 @@ Body = Mapping[str, Any]
 
 
 class Key(NamedTuple):
-    """Identifies an object. The namespace counts, because a tenant can use any name and labels beside the order."""
+    """Identifies an object. It includes the namespace, because tenants can reuse any name and labels in theirs."""
 
     kind: Kind
     namespace: str
@@ -34,13 +34,13 @@ class Seen:
 
     claims    the holder of each claim that was read, by the Lease's name
     absent    the objects that were read by name and did not exist
-    unserved  optional kinds that the API server does not serve
+    unserved  optional kinds whose CRD is not installed
     stranded  the children whose controller can no longer reach their external resource
     uid       the order's uid
     ids       the external ids in the order's status, by the kind of their child
 
     resync_at    when the step began, in whole seconds, if a person has requested the reconciliation
-    admin_since  since when the plane reports that Keystone accepts its admin
+    admin_since  since when the ControlPlane reports that Keystone accepts its admin
     """
 
     children: Mapping[Key, Child] = field(default_factory=dict)
@@ -55,7 +55,7 @@ class Seen:
     now: datetime
 
     def of(self, body: Body) -> Child | None:
-        """The live object that has the manifest's name, whoever owns it."""
+        """Returns the live object that has the manifest's kind, namespace and name, regardless of its owner."""
         return self.children.get(Key.of(body))
 
     def of_kind(self, kind: Kind) -> list[Child]:
@@ -67,7 +67,7 @@ class Seen:
 
 
 def reference(kind: Kind, namespace: str, name: str) -> dict[str, Any]:
-    """A manifest that only identifies an object."""
+    """Returns a minimal manifest that only identifies an object."""
     return {"kind": kind, "metadata": {"name": name, "namespace": namespace}}
 
 

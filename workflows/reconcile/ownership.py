@@ -70,12 +70,12 @@ def _controlled(meta: Meta) -> bool:
 
 
 def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -> list[dict[str, Any]]:
-    """The owner references of a child beside its order: the order as controller, and the namespace.
+    """Returns the owner references for a child in the order's namespace: the order (controller) and the namespace.
 
     A foreground deletion immediately collects every dependent without another owner, blocking or not. That would delete
     the Secret of a paused order. With the second owner, only the finalizer controls the teardown.
 
-    namespace_uid  empty without the right to read namespaces; the order is then the only owner
+    namespace_uid  empty without permission to read namespaces; the order is then the only owner
     """
     order = {"apiVersion": "c5c3.io/v1alpha1", "kind": kind, "name": name, "uid": uid}
     references = [{**order, "controller": True, "blockOwnerDeletion": False}]
@@ -85,7 +85,7 @@ def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -
 
 
 def describe_foreign_child(kind: Kind, namespace: str, name: str, *, is_import: bool = False) -> str:
-    """The message for a foreign object that has a child's name.
+    """Returns the message for a foreign object that has a child's name.
 
     is_import  the object is a K-ORC import, whose deletion leaves the resource in Keystone
     """
@@ -108,7 +108,7 @@ def includes(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
 
 
 def difference(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
-    """The path of the first field that differs from the wanted value, such as `resource.roles[1]`, or empty.
+    """Returns the path of the first field that differs from the wanted value, such as `resource.roles[1]`, or empty.
 
     List items are compared one by one, because the server adds defaults to them too. Durations are compared by length,
     because some versions of External Secrets write the whole object back in another notation.
@@ -133,7 +133,7 @@ def _same_duration(have: Any, want: Any) -> bool:
 
 
 def _differs(have: Any, want: Any) -> str | None:
-    """The relative path of the first difference; empty for the value itself, None if there is no difference."""
+    """Returns the relative path of the first difference: empty if the value itself differs, None if nothing does."""
     if isinstance(want, Mapping):
         if not isinstance(have, Mapping):
             return ""

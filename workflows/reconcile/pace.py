@@ -1,11 +1,14 @@
-"""How often a waiting order is checked. Temporal Cloud bills every attempt of an activity, including each poll.
+"""Computes the poll intervals and the backoff of an order that is waiting or failing.
+
+The intervals are long because Temporal Cloud bills every attempt of an activity, including each poll.
 
 The watcher signals an order when the cause of its wait changes, so a poll every three minutes is enough, and later
-every ten. Only a step's wait begins faster, because some of its decisions depend on the time since its last write.
+every ten. Polling starts faster only when a step is waiting, because some of its decisions depend on the time since its
+last write.
 
-Some checks need a whole reconciliation: the retry after an error, or a repeated write such as a new probe for a taken
-name. Their interval grows with the age of the problem, so that a forgotten order stays below 500 actions a day.
-It does not grow while the order wakes a failing controller (`workflows.children.waking`).
+Some checks need a full reconciliation: the retry after an error, or a repeated write such as a new probe for a name
+that is taken. Their backoff grows with the age of the problem, so that a forgotten order stays below 500 billed actions
+a day. It does not grow while the order wakes a failing controller (`workflows.children.waking`).
 """
 
 from __future__ import annotations
@@ -21,7 +24,7 @@ STEADY_PAUSE = 60.0
 RECENT_SECONDS = 300.0
 """The age up to which a problem is retried at the full rate."""
 LONGEST_PAUSE = 1800.0
-"""The pause after an old error, and after repeated failures of a dependency that the watcher probes."""
+"""The maximum backoff after errors. It applies sooner if the watcher probes the failing dependency."""
 
 LONGEST_TIMER = 24 * 3600.0
 """A distant date is checked daily, because a clock may have been wrong when its timer was set."""
@@ -31,7 +34,7 @@ GRACE_SECONDS = 28.0
 GRACE_PAUSE = 5.0
 
 _EAGER_SECONDS = 160.0
-"""Longer than the longest pause after which a step repeats a write."""
+"""How long a wait may poll faster than `POLL_SECONDS`. It exceeds the longest delay before a step repeats a write."""
 _LONGEST_REPEAT = 2 * 3600.0
 
 
@@ -51,7 +54,7 @@ def interval(first: float, waited: float) -> float:
 
 
 def pause(failures: int, lasted: float, *, probed: bool) -> float:
-    """Returns the pause after this many failed reconciliations in a row.
+    """Returns the backoff in seconds after `failures` consecutive failed reconciliations: 10, 20, 40, then longer.
 
     lasted  the seconds since the first of them
     probed  the watcher probes the failing dependency, and signals the order when it is back
@@ -70,10 +73,14 @@ def describe(seconds: float, *, probed: bool) -> str:
 
 
 def error_interval(lasted: float) -> float:
-    """Returns the seconds between attempts that have been failing for `lasted` seconds."""
+    """Returns the backoff for an error that has persisted for `lasted` seconds: from one to 30 minutes."""
     return max(STEADY_PAUSE, min(repeat_interval(lasted), LONGEST_PAUSE))
 
 
 def repeat_interval(lasted: float) -> float:
-    """Returns the least seconds between reconciliations that have had the same result for `lasted` seconds."""
+    """Returns the backoff in seconds for an order whose result has not changed for `lasted` seconds.
+
+    It is zero for the first five minutes, and then half of the time since, up to two hours. For example,
+    `repeat_interval(900)` is 300.
+    """
     return min(max(0, lasted - RECENT_SECONDS) // 2, _LONGEST_REPEAT)

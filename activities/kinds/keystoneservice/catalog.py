@@ -50,7 +50,7 @@ async def provision_catalog(shared: StepContext) -> Decision:
     if catalog is not None and decision.verdict.status:
         on_regions = describe_plain(manifests.entry(order, catalog), projection.seen)
         decision = name_other_services(decision, await _other_services(ctx, catalog, projection.seen))
-        # This comes last, so that the catalog is still served, and former claims are still released.
+        # This check comes last, so that a failure still lets the step reconcile the catalog and release old claims.
         if catalog.registered_limits and (refusal := unserved.check_limits(await _assignments(ctx))):
             return replace(decision, verdict=refusal)
     on_unknown_children = unknown.describe(unknown.mentions(unserved.children(ctx.marks, projection.seen)))

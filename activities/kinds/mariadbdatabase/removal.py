@@ -3,17 +3,18 @@
 Only the first stage keeps the others from starting, because the access has to end before anything is deleted. The later
 stages do not wait for each other, so a controller that is down delays only its own children.
 
-The first stage needs the plane's client certificate. If that stays away, the removal goes on after five minutes without
-the revocation. The schema then stays claimed, and `unrevoked` records the users that are left.
+The first stage needs the ControlPlane's client certificate. If that stays away, the removal continues after five
+minutes without the revocation. The schema then stays claimed, and `unrevoked` records the users that are left.
 
 Every server of a replicated MariaDB has to confirm the end of the access. The removal keeps asking an unconfirmed
-server for ten minutes, and then goes on. The schema is still dropped, but its name stays claimed, because a remaining
+server for ten minutes, and then continues. The schema is still dropped, but its name stays claimed, because a remaining
 connection would open the next schema of that name.
 
 The stages share a journal, so that a slow removal continues in its next attempt. The last stage deletes the journal. A
 removal that still waits for a controller after that therefore checks everything again in each reconciliation.
 
-If the plane is gone, there is no second chance. OpenBao then gets a short time limit, and its errors are only logged.
+If the ControlPlane is gone, there is no second chance. OpenBao then gets a short time limit, and its errors are only
+logged.
 """
 
 from __future__ import annotations
@@ -77,7 +78,7 @@ _ASK_SERVERS = "ask the servers"
 
 
 class _Confirmation(TypedDict):
-    """The response of a replicated MariaDB. `awaited` names the unconfirmed servers that are worth waiting for."""
+    """The result of checking a replicated MariaDB. `awaited` lists the failed servers that may still recover."""
 
     is_complete: bool
     awaited: list[str]
@@ -123,7 +124,8 @@ async def remove_schema(shared: StepContext) -> Removing:
             *(projection.follow(children.resource, ctx.namespace_of(children)) for children in _with_schema(ctx))
         )
         if ctx.guard is None:
-            # A poll does not read the claim. The fate decides only on the Database's policy, which is written already.
+            # A poll does not read the claim. `Fate` only affects the Database's cleanup policy, which is already
+            # written.
             removing = await projection.drive(lambda seen: _decide(ctx, seen, Fate.UNKEYED))
         elif (leaving := await find_schema(ctx, keystone, projection.seen)) is None:
             removing = await release_claims(ctx)
@@ -152,7 +154,7 @@ async def delete_leftovers(shared: StepContext) -> Removing:
 
 
 async def _delete_unowned_secret(ctx: DatabaseContext, guard: WriteGuard) -> None:
-    """A restore drops the owner of the Secret that External Secrets has written, so no garbage collector deletes it."""
+    """Deletes the Secret from External Secrets if a restore has removed its owner, so it is not garbage collected."""
     namespace = ctx.inputs.order.plane_namespace
     raw = await ctx.management.get(SECRET, namespace, manifests.credentials_name(ctx.inputs.ref))
     if raw is None:
@@ -204,10 +206,10 @@ async def _end_users_without_plane(ctx: DatabaseContext, bao: Bao | None) -> Non
 
 
 async def _without_login(ctx: DatabaseContext, guard: WriteGuard, record: Unrevoked | None) -> tuple[str, ...]:
-    """Waits a limited time for the client certificate. After that, the deletion goes on and the users stay."""
+    """Waits a limited time for the OpenBao client certificate, then lets the deletion continue without revoking."""
     namespace = ctx.plane.namespace
     may_have_users = await _may_have_users(ctx, record)
-    # The deletion may have waited for something else before, so its own time is not enough.
+    # Count from when the certificate was first missed, because the deletion may have been blocked before that.
     beginnings = [ctx.inputs.order.deleted]
     if may_have_users:
         beginnings.append(await unrevoked.start_wait(ctx, guard, record))
@@ -216,7 +218,7 @@ async def _without_login(ctx: DatabaseContext, guard: WriteGuard, record: Unrevo
     if is_early and not is_issued(await read_client(ctx)) and await _has_certificate(ctx):
         return (removal.describe_missing_certificate(namespace),)
     if record is not None and not may_have_users and _is_of_this_deletion(ctx, record):
-        # The record is obsolete, for example because the users had ended earlier and another order has the name now.
+        # The record is obsolete, for example because the users were revoked and another order now has the schema name.
         await unrevoked.delete(ctx, guard, record)
     if may_have_users:
         remedy = users.describe_lock(ctx.schema_name, await fetched_user(ctx))
@@ -239,7 +241,7 @@ async def _has_certificate(ctx: DatabaseContext) -> bool:
 
 
 async def _may_have_users(ctx: DatabaseContext, record: Unrevoked | None) -> bool:
-    """True if the issued users with a grant on the schema's name, if there are any, are this order's."""
+    """True if OpenBao may have issued database users for this order, and no other order claims the schema name."""
     plane = ctx.plane
     try:
         if record is None and ctx.inputs.order.status.get("roleName") != ctx.role_name:
@@ -262,7 +264,7 @@ async def _may_have_users(ctx: DatabaseContext, record: Unrevoked | None) -> boo
 
 
 async def _confirm(ctx: DatabaseContext, bao: Bao) -> tuple[str, ...]:
-    """Has the MariaDB confirm that the access has ended. Returns what the deletion waits for."""
+    """Checks in MariaDB that the order's users can no longer log in. Returns what the deletion still waits for."""
     own = Users(ctx.schema_name, await fetched_user(ctx), ctx.plane.keystone_namespace)
     async with open_session(ctx, bao, await read_client(ctx)) as session:
         try:
@@ -286,7 +288,7 @@ async def _remove_schema(
     *,
     is_confirmed: bool,
 ) -> Removing:
-    """Deletes generator and Database, drops or keeps the schema, and settles its claim.
+    """Deletes the VaultDynamicSecret and the Database, then drops or keeps the schema and its claim.
 
     bao  None if the order's users could not be revoked
     """
@@ -296,7 +298,8 @@ async def _remove_schema(
     if ctx.plane_is_gone and ctx.journal is not None:
         await ctx.journal.record(MARIADB_NAME, leaving.mariadb)
     if not is_confirmed and leaving.fate is Fate.UNKEYED:
-        await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT)  # only the Database may have reserved the name
+        # Create a claim, because the Database may be all that reserves the name.
+        await settle_claim(ctx, guard, leaving.claim_name, Fate.KEPT)
 
     def decide(seen: Seen) -> Removing:
         removing = _decide(ctx, seen, leaving.fate)
@@ -312,7 +315,7 @@ async def _remove_schema(
         return Removing(left=(*waiting_for, *removing.left))
     # mariadb-operator may still drop the schema by its name, so the name stays claimed while the Database exists.
     if not removing.left or ctx.plane_is_gone:
-        # The name also stays claimed while users are left that would open the next schema.
+        # The name also stays claimed while unrevoked users could access the next schema of that name.
         has_users_left = leaving.fate is Fate.UNKEYED and await unrevoked.read(ctx) is not None
         if leaving.fate is Fate.UNKEYED and not has_users_left:
             await ctx.once("drop the definers", partial(_free_name, ctx, leaving))
@@ -328,7 +331,7 @@ async def _ask_servers(ctx: DatabaseContext, guard: WriteGuard, leaving: Leaving
     confirmed = _Confirmation(is_complete=True, awaited=[])
     if not leaving.servers.are_several:
         return confirmed
-    # Without the plane, the order's Database has been found, so it may have had users.
+    # Without the ControlPlane, the order's Database has been found, so it may have had users.
     if not ctx.plane_is_gone and not await _may_have_users(ctx, None):
         return confirmed
     bao = await _find_openbao(ctx)
@@ -346,9 +349,9 @@ async def _ask_servers(ctx: DatabaseContext, guard: WriteGuard, leaving: Leaving
 
 
 async def _wait_for_servers(ctx: DatabaseContext, leaving: LeavingSchema, seen: Seen, awaited: list[str]) -> str:
-    """Returns the message of the wait for these servers. It is empty if the removal is to go on."""
+    """Returns a message while the removal has to wait for the `awaited` servers, and otherwise an empty string."""
     if not awaited or ctx.plane_is_gone or not _has_children_to_delete(ctx, leaving, seen):
-        return ""  # the children are deleted only after the wait, so it is over if they are
+        return ""  # children are deleted after the wait, so without any left to delete the wait is over
     assert ctx.journal is not None
     end = await ctx.journal.end_of_wait(removal.SERVER_WAIT)
     if end is None and (deleted := ctx.inputs.order.deleted) is not None:
@@ -356,7 +359,7 @@ async def _wait_for_servers(ctx: DatabaseContext, leaving: LeavingSchema, seen: 
     if end is None or datetime.now(UTC) >= end:
         return ""
     await ctx.journal.repeat(_ASK_SERVERS)
-    ctx.retries.going_on = True  # keeps the pause between reconciliations from growing beyond the end of the wait
+    ctx.retries.going_on = True  # keeps the backoff from growing beyond the end of the wait
     return removal.describe_awaited(awaited, end)
 
 
@@ -391,7 +394,7 @@ async def _drop(
 
 
 async def _free_name(ctx: DatabaseContext, leaving: LeavingSchema) -> None:
-    """Drops the definers of a schema that mariadb-operator has dropped."""
+    """Drops the locked database users that remain after mariadb-operator has dropped their schema."""
     if ctx.plane_is_gone or not await _may_have_users(ctx, None):
         return
     bao = await _find_openbao(ctx)
@@ -403,7 +406,7 @@ async def _free_name(ctx: DatabaseContext, leaving: LeavingSchema) -> None:
 
 
 async def _revoke(ctx: DatabaseContext, bao: Bao | None) -> bool:
-    """Revokes the leases and deletes the role. Returns True if both are gone."""
+    """Revokes the order's OpenBao leases and deletes its OpenBao role. Returns True if both are gone."""
     with _logging_errors_without_plane(ctx, "OpenBao leases may be left"):
         return await remove_role(ctx, bao)
     return False
@@ -422,8 +425,8 @@ def _logging_errors_without_plane(ctx: DatabaseContext, consequence: str) -> Ite
 async def _revoke_again(ctx: DatabaseContext, guard: WriteGuard, leaving: LeavingSchema, seen: Seen) -> Bao | None:
     """Repeats the revocation, and returns OpenBao's address if it has succeeded.
 
-    A fetch may have come between the revocation and the deletion of the role. This also comes before every drop,
-    because a remaining user could open the next schema of this name.
+    External Secrets may have fetched a new user between the first revocation and the deletion of the OpenBao role. This
+    also runs before every drop, because a remaining user could access the next schema of this name.
     """
     is_first_attempt = _has_children_to_delete(ctx, leaving, seen)
     if not is_first_attempt and not leaving.fate.drops:
@@ -447,7 +450,7 @@ async def _revoke_again(ctx: DatabaseContext, guard: WriteGuard, leaving: Leavin
 
 
 def _must_hurry(ctx: DatabaseContext, guard: WriteGuard) -> bool:
-    """True if the plane is gone and OpenBao is silent or too slow, so that the deletes need the remaining time."""
+    """True if the ControlPlane is gone and OpenBao must be skipped, to leave time for deleting the children."""
     if not ctx.plane_is_gone or guard.left >= 2 * SECONDS_WITHOUT_PLANE:
         return False
     assert ctx.journal is not None
@@ -465,7 +468,7 @@ async def _describe_kept_role(ctx: DatabaseContext, bao: Bao | None) -> str:
 
 
 async def _delete(ctx: DatabaseContext, children: Children) -> Removing:
-    """Deletes the order's children of one kind beside the plane. Unlike `Delete`, it does not block later stages."""
+    """Deletes the order's children of one kind. Unlike a `Delete` stage, it does not block the later stages."""
     async with ctx.projection_over({}, may_lack=_kinds_that_may_lack(ctx)) as projection:
         await projection.follow(children.resource, ctx.namespace_of(children))
         removing = await projection.drive(lambda seen: decide_removal((children,), ctx.marks, ctx.inputs.plane, seen))
@@ -506,9 +509,9 @@ async def _find_openbao(ctx: DatabaseContext) -> Bao | None:
 
 
 def _needs_operators(ctx: DatabaseContext) -> bool:
-    """True if the plane issues credentials, which needs External Secrets and mariadb-operator.
+    """True if the ControlPlane issues credentials, which needs External Secrets and mariadb-operator.
 
-    A CRD of theirs is then missing only by accident, so its absence does not prove that the children are gone.
+    If one of their CRDs is missing, that is a fault, and does not prove that the children are gone.
     """
     return ctx.inputs.plane is not None and ctx.inputs.plane.issues_credentials
 

@@ -32,7 +32,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, kw_only=True)
 class LeavingSchema:
-    """Says where the schema of a deleted order is, and whether it is to be dropped (`fate`).
+    """The location of a deleted order's schema, and whether to drop it (`fate`).
 
     cluster, namespace, mariadb  locate the MariaDB that has it
     claim_name                   the name of the Lease that claims it
@@ -51,7 +51,7 @@ class LeavingSchema:
 
 
 async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> LeavingSchema | None:
-    """Locates the order's schema and decides on its fate. None if both the plane and the Database are gone."""
+    """Locates the order's schema, and decides whether to drop it. None if ControlPlane and Database are both gone."""
     order = ctx.inputs.order
     if ctx.inputs.plane is not None:
         namespace = ctx.plane.keystone_namespace
@@ -59,7 +59,7 @@ async def find_schema(ctx: DatabaseContext, cluster: Cluster, seen: Seen) -> Lea
         claim_name = manifests.claim(ctx.order)
         had_database = bool(order.status.get("databaseName") or seen.of(manifests.database(ctx.order)))
     else:
-        # Without the plane, only the Database still names the MariaDB.
+        # Without the ControlPlane, only the Database still names the MariaDB.
         databases = removal.own_databases(ctx.marks, seen)
         if databases:
             mariadb = (databases[0].spec.get("mariaDbRef") or {}).get("name", "")
@@ -111,7 +111,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
     except OpenBaoError as error:
         if not error.closed or ctx.inputs.order.status.get("roleName"):
             raise
-        # OpenBao allows no roles of orders on this MariaDB, so it has refused to create the schema too.
+        # The connection to this MariaDB allows no OpenBao roles of orders, so the schema was never created either.
         _log.info("no schema was ever claimed: %s", error, extra=_details(ctx))
         return Fate.KEPT
 
@@ -121,7 +121,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
         if is_ours:
             return Fate.KEPT  # it was not dropped because it has tables
     if not dropped and with_data and leaving.had_database:
-        # After a drop by hand, mariadb-operator creates the schema again, without the key.
+        # After a manual drop, mariadb-operator creates the schema again, without the order's key as its comment.
         dropped = await run("drop if empty", schema.clearing(name, leaving.namespace))
     if dropped and leaving.had_database:
         await free_name(ctx, session, leaving)
@@ -137,7 +137,8 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
 async def free_name(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) -> None:
     """Drops the locked users of a schema that is gone, and stops an event that has started just before the drop.
 
-    A refusal holds nothing, because the next schema of this name is created only after the same statement.
+    A rejected statement does not block the deletion, because the same cleanup runs before the next schema of this name
+    is created.
     """
     await leaving.servers.close_leftovers(session, ctx.schema_name, leaving.namespace)
     try:
@@ -169,9 +170,9 @@ async def settle_claim(ctx: DatabaseContext, guard: WriteGuard, claim_name: str,
 
 
 async def add_key(ctx: DatabaseContext, guard: WriteGuard, claim_name: str) -> None:
-    """Gives a key to the order's claim that outlasts its schema.
+    """Adds a schema key to a claim that remains after its schema was dropped.
 
-    With a claim that has no key, the next order of this name would take any schema of that name for its own.
+    Without a key, the next order of this name would treat any schema of that name as its own.
     """
     order = ctx.inputs.order
     if await claims.holder_of(ctx.management, order.plane_namespace, claim_name) == ctx.inputs.ref.workflow_id:

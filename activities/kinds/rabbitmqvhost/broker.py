@@ -1,4 +1,4 @@
-"""Finds the order's broker, and asks it about vhost and users. The administrator's login stays in this module."""
+"""Finds an order's RabbitMQ broker, and queries its vhost and users. The admin credential never leaves this module."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _ONLY_PASSWORD = "That is not supported, because an order delivers only a passwo
 
 
 class NoBroker(Exception):
-    """The broker cannot be asked. The error's text is a message for a condition.
+    """Raised if the broker cannot be queried. The error's text is used as a condition message.
 
     gone  the RabbitmqCluster does not exist
     """
@@ -60,9 +60,9 @@ class Broker:
         return rabbitmq.management(self.bus.management_url, *self.admin, trust)
 
     def unsupported(self, *, tls: bool) -> str:
-        """Returns a message if a login needs a client certificate, which orders do not deliver. Otherwise empty.
+        """Returns a message if connecting needs a client certificate, which orders do not deliver. Otherwise empty.
 
-        `tls` is True if the login uses TLS.
+        `tls` is True if the connection uses TLS.
         """
         if tls and self.bus.demands_client_certificate:
             return self._demands_certificate()
@@ -93,7 +93,10 @@ class Broker:
     async def logins(
         self, ctx: StepContext, topology: Topology, numbers: Collection[int], *, tls: bool
     ) -> dict[int, LoginResult]:
-        """Logs in as these generations through the Service. `tls` is True if the delivered address has TLS."""
+        """Tests the credentials of the generations in `numbers` by connecting through the broker's Service.
+
+        `tls` is True if the delivered address uses TLS.
+        """
         results = await side_by_side(*(self._login(ctx, topology, number, tls=tls) for number in numbers))
         return {number: login for number, login in zip(numbers, results, strict=True) if login is not None}
 
@@ -105,7 +108,7 @@ class Broker:
             return LoginResult(LoginState.UNSUPPORTED, cause)
         to = self.bus.plain_address
         trust = None
-        if tls and self.bus.has_tls:  # otherwise a proxy at the published endpoint ends TLS
+        if tls and self.bus.has_tls:  # otherwise a proxy at the published endpoint terminates TLS
             # The delivery checks the delivered host against the certificate's names.
             to = self.bus.tls_address
             trust = rabbitmq.Trust(self.certificate.authority, self.bus.server_name)
@@ -146,12 +149,12 @@ class Broker:
 def _classify(refusal: rabbitmq.Refused) -> LoginState:
     if refusal.code == 403:
         return LoginState.NO_USER
-    # All other refusals have the code 530, and differ only in their text.
+    # All other rejections have the code 530, and differ only in their text.
     text = str(refusal)
     if "not found" in text:
         return LoginState.NO_VHOST
     if "connection limit" in text:
-        # The vhost or the user is only full, so the login needs no repair.
+        # The vhost or the user has reached its connection limit, so the credential itself works.
         return LoginState.OPEN
     if "is down" in text:
         return LoginState.UNKNOWN
@@ -167,7 +170,7 @@ async def _vhost_and_users(api: rabbitmq.Management, topology: Topology, seen: S
         return Answers()
 
     by_generation = {topology.generation_of(permission["user"]): permission for permission in permissions or ()}
-    by_generation.pop(0, None)  # users with other names are not the order's business
+    by_generation.pop(0, None)  # ignore users whose names do not belong to this order
     with_child = topology.children.generations(BROKER_USER, USER, seen)
     permitted: set[int] = set()
     others: set[int] = set()
@@ -216,7 +219,7 @@ async def _with_foreign_users(
 
 
 async def find(management: Cluster, namespace: str, name: str) -> Broker:
-    """Reads the RabbitmqCluster with this name in the plane's namespace, and its Secrets. Raises `NoBroker`."""
+    """Reads the RabbitmqCluster with this name in the ControlPlane's namespace, and its Secrets. Raises `NoBroker`."""
     named = f"RabbitmqCluster {namespace}/{name}"
     raw = await _read_cluster(management, namespace, name)
     if raw is None:
@@ -242,7 +245,7 @@ async def find(management: Cluster, namespace: str, name: str) -> Broker:
 
     certificate = certificate_in(secrets.get(own_name), secrets.get(clients_name))
     bus = Bus(live, cluster.service_of(live, text_of(admin, "host"), text_of(admin, "port")), certificate.names)
-    # A missing TLS Secret does not raise, because logins without TLS still work. `missing_secret` reports it.
+    # A missing TLS Secret does not raise, because connections without TLS still work. `missing_secret` reports it.
     needed = [own_name]
     if not certificate.authority:
         needed.append(clients_name)  # it may be the one that has the broker's CA

@@ -17,7 +17,7 @@ from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.order import OrderRef
 
 _CLAIMED = "c5c3.io/found-while-claimed"
-"""Annotation of a probe: the resource that it has found was another order's, and may go with that order's claim."""
+"""Annotation of a probe that has found another order's resource, which may be deleted when that order's claim is."""
 
 
 def decide_new(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) -> ChildState:
@@ -76,7 +76,8 @@ def _check_name_is_free(order: OrderRef, probed: Probed, seen: Seen) -> ChildSta
 def _collision(order: OrderRef, probed: Probed, probe: Child, seen: Seen) -> ChildState:
     """Reports the resource that the probe has found. The claim on its name shows whether it is another order's.
 
-    Such a resource is in use, so the usual remedy does not apply. The probe is repeated as soon as that claim is gone.
+    Such a resource is in use, so the usual advice for a collision does not apply. The probe is repeated as soon as that
+    claim is gone.
     """
     collision = probing.collision(probed, probe, seen)
     reading = probing.reading_claim(probe.metadata.namespace, probed.claim)

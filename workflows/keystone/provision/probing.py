@@ -1,6 +1,7 @@
 """The probe: a K-ORC import that asks Keystone whether a resource with a name, or with an id, exists.
 
-K-ORC does not read an import again once it has resolved. To ask again, the order deletes the probe and creates it anew.
+K-ORC does not read an import again once it has resolved. To ask again, the order deletes the probe and creates it
+again.
 """
 
 from __future__ import annotations
@@ -184,7 +185,7 @@ def collision(probed: Probed, probe: Child, seen: Seen) -> ChildState:
 
 
 def is_stale(probe: Child, seen: Seen) -> bool:
-    """True if the probe is older than `PROBE_TRUST`, so that its result may no longer hold."""
+    """True if the probe is older than `PROBE_TRUST`, so that its result may be outdated."""
     return korc.age(probe, seen.now) > PROBE_TRUST
 
 

@@ -7,8 +7,8 @@ A child outlives an order whose finalizer was removed. The next order of that na
 child is never edited into another identity: that would skip the probe and the claim.
 
 A change of an existing child's spec wakes K-ORC, and so does an unlatch. `_check_wake_up` precedes each such write.
-Like every check here, it returns the state that stands in the way, or None. `workflows.keystone.provision.updates` has
-its checks for a child with an id.
+Like every check here, it returns the state to report if the write has to wait, and otherwise None.
+`workflows.keystone.provision.updates` has its checks for a child with an id.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def decide_probed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState:
 
 
 def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | None:
-    """Refuses a name that begins like an interim name, is too long, or has white space at one end.
+    """Rejects a name that begins like an interim name, is too long, or has white space at one end.
 
     Under such a name the order could get a resource that it did not ask for, so `adopt` does not permit it either.
     """
@@ -95,7 +95,7 @@ def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | N
 
 
 def _check_left_by_earlier_order(order: OrderRef, probed: Probed, child: Child, seen: Seen) -> ChildState | None:
-    """Refuses a child that an earlier order of this name created for another resource."""
+    """Rejects a child that an earlier order of this name created for another resource."""
     if former := adoption.other_identity(child, probed.child, seen.ids):
         effect = (
             "leaves that resource in Keystone" if probed.retain or adoption.is_kept(child) else "removes that resource"
@@ -106,7 +106,7 @@ def _check_left_by_earlier_order(order: OrderRef, probed: Probed, child: Child, 
         )
         return ChildState(phase=Phase.REFUSED, message=message)
     if adoption.begun_by_another(child, seen.uid):
-        # The child has no real name yet, so it can serve this order. But the earlier order claimed another name.
+        # The child has no real name yet, so this order can reuse it. It still has to claim its own name.
         return creation.take_claim(order, probed, seen)
     return None
 
@@ -127,7 +127,7 @@ def _check_adopted_foreign(probed: Probed, child: Child, seen: Seen) -> ChildSta
 
 
 def _check_replaced_project(probed: Probed, child: Child) -> ChildState | None:
-    """Reports that K-ORC has created a second project. A person decides, because either may hold the team's data."""
+    """Reports that K-ORC has created a second project. A person decides, because either may contain the team's data."""
     if not ids.is_replaced_project(child):
         return None
     message = (
@@ -223,13 +223,13 @@ def _follow_retention(probed: Probed, child: Child, wanted: Body, seen: Seen) ->
 def _retry_if_stopped(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
     """Makes K-ORC try again on a child on which it has stopped, once that is safe."""
     retry = _next_attempt(probed, child, seen)
-    if retry is None or not retry.writes:  # without writes, the pause before the attempt is not over
+    if retry is None or not retry.writes:  # no writes means that the backoff has not passed yet
         return retry
     return _check_wake_up(probed, child, wanted, seen) or retry
 
 
 def _next_attempt(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
-    """Unlatches a child on which K-ORC has stopped although another attempt can succeed."""
+    """Returns a retry for a child on which K-ORC has given up although another attempt can succeed, or else None."""
     if refreshing := overdue_refresh(child, seen):
         return refreshing
 
@@ -246,7 +246,7 @@ def _next_attempt(probed: Probed, child: Child, seen: Seen) -> ChildState | None
 
 
 def _as_reported(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState:
-    """Returns the state that K-ORC reports, and wakes K-ORC if it is pausing between failed attempts."""
+    """Returns the state that K-ORC reports, and wakes K-ORC if it is backing off after failed attempts."""
     reported = state_of(child, is_ready=_is_ready(probed, child, wanted))
     wake_up = waking.guarded_wake_up(child, seen)
     if reported.ready or not wake_up:
@@ -277,7 +277,7 @@ def _check_wake_up(
         return _check_search_by_name(probed, child, wanted, seen)
     if adoption.awaits_real_name(child):  # the resource exists under its interim name
         if child.kind == KORC_SERVICE and not probed.adopt:
-            # Keystone refuses a second user of a name, but would accept a second service. So the name is probed.
+            # Keystone rejects a second user of a name, but would accept a second service. So the name is probed.
             return _delete_if_name_is_taken(probed, child, seen)
         if korc.just_fetched(child, seen.now):
             return None  # K-ORC has created it seconds ago, so nobody has had time to change or replace it

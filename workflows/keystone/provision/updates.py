@@ -1,11 +1,10 @@
-"""Guards the writes to a managed child whose resource exists, so that none undoes an administrator's change.
+"""Checks that it is safe to write a managed child whose resource exists, without undoing an administrator's change.
 
-A write wakes K-ORC, which then makes the resource match the whole spec, and in some versions searches by name again if
-the resource is gone. So the write follows an import by the child's id. It carries `enabled` as imported, and so
-it does a project's tags and a description that the order lacks. A resource that was renamed or is not found is not
-written.
+A write wakes K-ORC, which makes the resource match the whole spec. If the resource is gone, some versions search by
+name again. So before each write, a probe imports the resource by its id. The write is blocked if the resource is
+missing, and otherwise `workflows.keystone.provision.drift` compares it with the child.
 
-Each `check_` function returns the state that stands in the way of the write, or None.
+Each `check_` function returns None if the write may proceed, and otherwise the state to report instead.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ def check_before_write(
 ) -> ChildState | None:
     """Reads the resource from Keystone by its id. Returns None once it is safe to write the child.
 
-    It is safe if a recent import has found the resource, and nothing in it was changed by hand.
+    It is safe if a recent import has found the resource, and nothing in it was changed manually.
 
     failure  the child's failed state, if the write is only a retry. It is reported while the import is running
     """
@@ -47,9 +46,10 @@ def check_before_write(
 
 
 def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
-    """Compares the resource that the probe has found with the child, and returns None if they agree.
+    """Returns None if the probe shows that the resource has not drifted from the child.
 
-    A changed name or field is returned as an obstacle. What `_copy_to_child` copies is accepted instead.
+    Otherwise it returns the state to report: FAILED for a renamed user, for example, or WAITING with a write that
+    copies a project's new tags to the child.
     """
     probe = probed.live_probe(seen)
     if not korc.up_to_date(probe):
@@ -61,7 +61,7 @@ def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> C
 
     if field := _field_changed_by_hand(child, wanted, probe):
         if _predates_last_write(probe, child):
-            return _read_again(probed)  # the probe may have the value that the order itself has replaced since
+            return _read_again(probed)  # the probe may have read the value before the order's own last write
         return _repeating_probe(probed, seen, _changed(probed, probe, field))
 
     return _copy_to_child(probed, child, wanted, seen)
@@ -164,7 +164,7 @@ def _copy_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Ch
     probe = probed.live_probe(seen)
     change = adoption.changed_by_hand(child, probe)
     if "description" in probed.child["spec"]["resource"]:
-        change.pop("description", None)  # the order's own description counts
+        change.pop("description", None)  # a description in the order takes precedence
 
     enabled = probe.status.resource.get("enabled") is True
     differs = enabled == adoption.declares_disabled(child)
@@ -187,7 +187,7 @@ def _copy_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Ch
 
 
 def _field_changed_by_hand(child: Child, wanted: Body, probe: Child) -> str:
-    """Returns a field whose value in Keystone the order has neither written nor wants, or an empty string."""
+    """Returns the name of a manually changed field, such as `url`, or "". Its value matches neither manifest."""
     if not korc.up_to_date(child):
         return ""  # Keystone may still have a value of an earlier spec
     for field in _COMPARED_FIELDS:

@@ -1,1 +1,1 @@
-"""Asks Keystone at a resync whether an order's resources were changed by hand."""
+"""Detects drift at a resync: checks whether an order's resources were changed manually in Keystone."""

@@ -1,12 +1,11 @@
-"""Decides which of an order's resources Keystone is asked for, when, and what the order then reports.
+"""Decides when to check an order's Keystone resources for drift, and how its conditions report the result.
 
-Only conditions that the steps report True are checked, because any other has a cause of its own. The steps do not
-depend on a finding, so rotations and deliveries go on, and nothing is repaired.
+An **inspection** is one round of probes, and a **finding** is a manual change that it has detected, such as a disabled
+user. An inspection begins at a resync, at most once a minute. After a finding or a failure it is repeated with backoff.
+It is not repeated after Keystone has rejected the admin credential, because that could lock the admin out.
 
-An **inspection** is one round of probes, and a **finding** is a change by hand that it has detected.
-
-An inspection begins at a resync, and at most once a minute. After a finding or a failure it is repeated with growing
-pauses, but not after Keystone has refused the admin, because that could lock the admin out.
+Only conditions that the steps report as True are checked, because a False one already has a cause. The steps ignore
+findings, so rotations and deliveries continue, and nothing is repaired.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ KINDS = (
     kinds.KORC_SERVICE,
     kinds.KORC_ENDPOINT,
 )
-"""The kinds of children that Keystone is asked for, in the order of a message."""
+"""The kinds of children that are inspected, in the order in which a message lists them."""
 
 LEAST_PAUSE = timedelta(minutes=1)
 """The shortest time between two inspections of an order."""
@@ -65,7 +64,7 @@ class Closing:
 class Inquiry:
     """Decides whether an order asks Keystone about its resources now, and how its conditions report the result.
 
-    An instance serves one reconciliation.
+    Each reconciliation creates its own instance.
     """
 
     request: Inspecting
@@ -83,7 +82,7 @@ class Inquiry:
         return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
     def begun(self, new_id: str, seen: Seen) -> InspectionState:
-        """Returns the state with which the order goes on. If an inspection is due, it begins and gets `new_id`.
+        """Starts an inspection with the id `new_id` if one is due, and returns the resulting state.
 
         A pending inspection is dropped if the order is paused or has nothing to check.
         """
@@ -163,7 +162,7 @@ class Inquiry:
         if state.wanted:
             return LEAST_PAUSE
         if state.refused:
-            return None  # another refused login could lock the admin out
+            return None  # another failed authentication attempt could lock the admin out
         asked_at = state.asked_at or seen.now
         pauses = []
         if state.failing_since is not None:
@@ -195,7 +194,7 @@ class Inquiry:
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
             return child.status.id == live_credential_id(self.request.inputs.order.status)
         if child.kind == kinds.KORC_DOMAIN:
-            # The plane's consent names the domain of an existing project, and of a group.
+            # A namespace assignment identifies the domain of an existing project or a group by its name.
             spec = self.request.inputs.order.spec
             return bool(spec.get("existing") or spec.get("group"))
         if child.kind == kinds.KORC_ENDPOINT:
@@ -218,5 +217,5 @@ def closed(state: InspectionState, reply: Reply, now: datetime) -> InspectionSta
 
 
 def _pause_after(lasted: timedelta) -> timedelta:
-    """Returns the pause for a problem that has lasted this long. It grows with the problem's age."""
+    """Returns the backoff for a problem that has lasted this long."""
     return timedelta(seconds=pace.repeat_interval(lasted.total_seconds()))

@@ -26,7 +26,7 @@ def in_keystone(
     catalog: ConditionType | None = None,
     serves: Callable[[Child, str], bool] = lambda _child, _prefix: True,
 ) -> Inspection:
-    """Returns the `inspection` of a kind that reports changes by hand in Keystone on `condition`.
+    """Returns the `inspection` of a kind that reports manual changes in Keystone on `condition`.
 
     catalog  the condition that reports services and endpoints instead of `condition`
     serves   given a child and the order's prefix, returns False for a child that the kind never creates

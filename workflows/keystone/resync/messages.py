@@ -1,4 +1,4 @@
-"""Describes findings: what was changed by hand, and how to undo it."""
+"""Describes findings: what was changed manually, and how to undo it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _LOST_WITH = "Keystone also removes it with its user or project, which a resync 
 def describe(
     inputs: StepInput, findings: Sequence[tuple[Child, RecordedFinding]], subjects: Sequence[Child], region: str
 ) -> str:
-    """Returns the message for the findings of one condition. `subjects` are all children that were asked for."""
+    """Returns the message for the findings of one condition. `subjects` are all children that were inspected."""
     order = inputs.ref
     by_name = {child.metadata.name: child for child in subjects}
     gone = {child.metadata.name for child, finding in findings if finding.missing}
@@ -52,9 +52,10 @@ def describe(
 
 
 def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -> bool:
-    """True if Keystone has removed an endpoint, role or credential together with its service, user or project.
+    """True if Keystone has deleted the resource together with its parent, such as an endpoint with its service.
 
-    Only that owner is reported then, because only its remedy works.
+    The same applies to the role assignments and credentials of a user or project. Only the parent is reported, because
+    it has to be restored first.
     """
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return account_is_gone

@@ -1,8 +1,10 @@
-"""Makes one inspection: a probe for each of an order's resources, between two proofs (`lookup`).
+"""Runs one inspection: creates a probe for each of an order's resources, and collects the results.
 
-The first proof keeps an outage from costing more than one import. The second is made only if an import has found
-nothing. A resource is missing only if both have resolved, because a gateway's 404 and a failed list read like a missing
-resource. An outage would have to begin and end between the two to be taken for a finding.
+To K-ORC, a gateway's 404 or a failed list looks like a missing resource. So the probes run between two *proofs*, which
+are imports of a resource that always exists (`workflows.keystone.lookup`). A resource counts as missing only if both
+proofs succeed. An outage would have to begin and end between them to cause a false finding.
+
+The first proof also limits the cost of an outage to one import. The second is created only if a probe finds nothing.
 """
 
 from __future__ import annotations
@@ -28,19 +30,19 @@ _STAMP = "c5c3.io/question"
 """Annotation of a probe: identifies its inspection, and the state of the children that are inspected."""
 
 PATIENCE = timedelta(seconds=30)
-"""How long an import may be without a result."""
+"""The timeout for the result of an import."""
 _BETWEEN_PROOFS = timedelta(minutes=1)
 """The longest time between the two proofs."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Reply:
-    """Shows how far an inspection has come.
+    """The progress or result of an inspection.
 
     linger    the inspection is still open, and `writes` has its next writes
     findings  by the uid of each child that was checked, how its resource differs in Keystone; None if it does not
     failure   why the findings are missing or incomplete
-    refused   Keystone has refused the admin's login
+    refused   Keystone has rejected the admin credential
     """
 
     writes: tuple[Write, ...] = ()
@@ -59,7 +61,7 @@ def discard(live: Child, seen: Seen, *, failing: bool = False) -> tuple[Write, .
 
     That is safe, because neither object has a resource in Keystone to clean up.
 
-    failing  Keystone does not answer, so the deletion would hang
+    failing  Keystone does not respond, so the deletion would hang
     """
     if not live.deleting:
         return (write(Act.DELETE, reference_to(live)),)
@@ -115,20 +117,20 @@ def _until_gone(empty: Sequence[Body], before: Body, after: Body, children: Mani
         case lookup.Gone(second) if korc.age(first, seen.now) - korc.age(second, seen.now) <= _BETWEEN_PROOFS:
             return None
         case lookup.Asking(writes=writes) if writes and all(due.act is not Act.DELETE for due in writes):
-            return Reply(writes=writes, linger=True)  # the plane's login has changed
+            return Reply(writes=writes, linger=True)  # the ControlPlane's credential has changed
         case _:
             return Reply(failure="The imports took too long to prove that a resource is missing.")
 
 
 def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
-    """Creates the proof and waits for it. Returns None once it has resolved, which shows that Keystone answers."""
+    """Creates the proof and waits for it. Returns None once it has resolved, which shows that Keystone responds."""
     if unanswered := _until_reported([proof], children, seen):
         return unanswered
     live = seen.of(proof)
     if live is not None and live.status.id:
         return None
     if "filter" in proof["spec"]["import"]:
-        # K-ORC hides the error of a search, which may be a refused login. It reports that of an import by id.
+        # K-ORC hides the error of a search, such as a rejected credential, but reports the error of an import by id.
         meta = {**proof["metadata"], "name": children.name(f"cause{SUFFIX}")}
         cause = lookup.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
         if failed := _until_reported([cause], children, seen):
@@ -148,7 +150,7 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> 
             return Reply(failure=describe_foreign_child(probe.kind, meta.namespace, meta.name, is_import=is_import))
     pending = [probe for probe in probes if not _has_result(probe, seen)]
     for probe in pending:
-        # K-ORC would try again by itself, but a late result may be from the other side of an outage.
+        # K-ORC would retry by itself, but a late result could hide an outage between the two proofs.
         has_failed = korc.is_retrying(probe) or korc.terminal_error(probe) is not None
         if has_failed or korc.age(probe, seen.now) > PATIENCE:
             return Reply(failure=korc.quoted(probe), refused=korc.login_refused(probe))
@@ -174,9 +176,9 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
         if korc.read_probe(probe) is korc.Probe.ABSENT:
             findings[child.metadata.uid] = record.missing(child, seen.now)
         elif korc.terminal_error(probe) is not None:
-            findings[child.metadata.uid] = None  # several matches, as for a role that is also granted as inherited
+            findings[child.metadata.uid] = None  # several matches, as for a Keystone role that is also inherited
         elif record.is_compared(child) and not korc.up_to_date(child) and not record.has_finding(child):
-            # Keystone may still have the former values, so neither a difference nor a match proves anything.
+            # Keystone may still have the previous values, so neither a difference nor a match proves anything.
             failure = f"K-ORC has yet to update the {child.kind.kind.lower()} {child.status.id}: {korc.quoted(child)}"
         elif korc.up_to_date(probe) or not record.is_compared(child):
             findings[child.metadata.uid] = record.compared(child, probe, region, seen.now)

@@ -38,9 +38,9 @@ _COMPARED = {
     KORC_SERVICE: ("name", "type"),
     KORC_ENDPOINT: ("interface", "url", "serviceID"),
 }
-"""The kinds that can be changed. Assignments and credentials only exist or do not."""
+"""The fields that are checked for drift. Role assignments and credentials are only checked for existence."""
 _ONLY_NAMED = (KORC_KEYSTONE_GROUP, KORC_ROLE)
-"""The kinds that cannot be disabled. Orders find them by a name, in any case."""
+"""The kinds that cannot be disabled. Orders find them by name, ignoring case."""
 
 
 class RecordedFinding(Model):
@@ -86,7 +86,7 @@ def recording(child: Child, finding: RecordedFinding | None) -> tuple[Write, ...
 
 
 def doubting(child: Child) -> tuple[Write, ...]:
-    """Returns the write after which the order asks Keystone about the child, as it does at a resync."""
+    """Returns the write that marks the child `IN_DOUBT`, which triggers an inspection without a resync."""
     return () if has_finding(child) else (annotate(reference_to(child), FINDING, IN_DOUBT),)
 
 
@@ -109,9 +109,12 @@ def is_compared(child: Child) -> bool:
 
 
 def compared(child: Child, probe: Child, region: str, now: datetime) -> RecordedFinding | None:
-    """Returns how the resource that the probe has found differs from the child, or None. `region` is the plane's."""
+    """Returns how the resource that the probe has found differs from the child, or None.
+
+    `region` is the ControlPlane's.
+    """
     if probe.status.id != child.status.id:
-        return missing(child, now)  # a search by name has found a successor
+        return missing(child, now)  # a search by name has found another resource
     if not is_compared(child):
         return None
     actual = dict(probe.status.resource)

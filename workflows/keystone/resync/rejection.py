@@ -1,4 +1,4 @@
-"""The message of a resync that Keystone has answered by rejecting the admin. The watcher reads it back."""
+"""Builds and recognizes the message for a rejected admin credential. The watcher reads it from an order's status."""
 
 from __future__ import annotations
 

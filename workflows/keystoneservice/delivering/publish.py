@@ -1,4 +1,7 @@
-"""Decides on the delivery: source Secret, PushSecret, OpenBao, ExternalSecret, consumer Secret.
+"""Decides how to deliver the credential of a KeystoneService, and reports the first stage that is not done.
+
+The credential moves from the source Secret through a PushSecret to OpenBao, and from there through an ExternalSecret to
+the *consumer Secret*, which workloads read.
 
 Secrets are compared by fingerprints. Their values never reach this module.
 """
@@ -28,13 +31,13 @@ _OVERDUE = timedelta(minutes=5)
 
 
 class LoginContent(Model):
-    """Describes the login to deliver, without its secret values.
+    """Describes the credential to deliver, without its secret values.
 
     digest   the hash of all values, as in the annotations
     source   the fingerprint of each value of the source Secret
     expires  when Keystone stops accepting the password
     rotates  when the schedule replaces the password
-    fault    why clients would misread one of the values. They are delivered all the same, because the others work
+    fault    why clients would misread one of the values. They are delivered anyway, because the others work
     """
 
     digest: str
@@ -45,7 +48,7 @@ class LoginContent(Model):
 
 
 def decide_publish(order: ServiceOrder, generation: int, content: LoginContent | None, seen: Seen) -> Decision:
-    """Returns the condition and the next write of the delivery. It is ready once the consumer Secret has the login.
+    """Returns the delivery's next write and its condition, which is True once the consumer Secret is up to date.
 
     content  None if the generation's password cannot be read
     """
@@ -64,14 +67,14 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
 
 
 def _check_source(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
-    """Writes the login into the source Secret. None once it is there."""
+    """Requests a write of the source Secret. Returns None once that contains the credential."""
     source = order.inherited.onto(delivery.source_secret(order))
     source_with_deferral = legacy.with_deferral_recorded(source, order, seen)
     return _write_if_different(order, source_with_deferral, seen, content.source)
 
 
 def _check_push(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
-    """Writes the PushSecret, and waits for its push. None once OpenBao has the login."""
+    """Requests a write of the PushSecret, and waits for its push. Returns None once OpenBao has the credential."""
     push = delivery.push_secret(order, content.digest)
     if (decision := _write_if_different(order, push, seen)) is not None:
         return decision
@@ -101,7 +104,7 @@ def _has_pushed(pushed: Child, external: Child | None, digest: str) -> bool:
 
 
 def _check_foreign_secret(order: ServiceOrder, seen: Seen) -> Decision | None:
-    """Refuses to create the ExternalSecret while a foreign Secret has the consumer Secret's name.
+    """Reports an error instead of creating the ExternalSecret if a foreign Secret has the consumer Secret's name.
 
     External Secrets would silently adopt that Secret, drop its keys, and delete it with the ExternalSecret.
     """
@@ -125,7 +128,7 @@ def _was_fetched_for(order: ServiceOrder, consumer: Child) -> bool:
 
 
 def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
-    """Writes the ExternalSecret, and waits for its fetch. None once the consumer Secret has the login."""
+    """Requests a write of the ExternalSecret, and waits. Returns None once the consumer Secret is up to date."""
     pushed = seen.of(delivery.push_reference(order.ref))
     assert pushed is not None
     keys = delivery.delivered_keys(content.source)
@@ -134,7 +137,7 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Deci
     consumer = seen.of(delivery.consumer(order.ref))
     stale_keys = _stale_keys(consumer, content)
 
-    # The ExternalSecret gets the order's labels and annotations, unless they alone would cause a fetch at an upgrade.
+    # Copy the order's labels and annotations, unless that alone would trigger a fetch after an upgrade.
     needs_no_fetch = not stale_keys and external is not None and not outdated(external.metadata, fetch)
     if not (needs_no_fetch and legacy.is_metadata_deferred(order, seen)):
         fetch = order.inherited.onto(fetch)
@@ -192,8 +195,8 @@ def _delivered(order: ServiceOrder, content: LoginContent, now: datetime) -> Dec
     dates = []
     if content.expires:
         dates.append(datetime.fromisoformat(content.expires))
-    # A rotation that is long overdue waits for something, and the account's step polls for that. A date that has only
-    # just passed is new to that step.
+    # Skip a rotation that is long overdue: it is blocked, and `provision_account` already polls for the cause. That
+    # step may not have seen a date that has only just passed.
     if content.rotates and not order.paused and now - content.rotates <= _OVERDUE:
         dates.append(content.rotates)
     verdict = Verdict(
@@ -223,7 +226,7 @@ def _write_if_different(
             return _error(obstacle.message)
         return _wait(obstacle.message)  # it is being deleted, and is made again afterwards
 
-    if data is not None and not includes(live.data, data):  # the login has changed
+    if data is not None and not includes(live.data, data):  # the credential has changed
         return _apply(wanted)
     if _is_up_to_date(order, live, wanted):
         return None
@@ -246,7 +249,7 @@ def _is_up_to_date(order: ServiceOrder, live: Child, wanted: Body) -> bool:
 
 
 def _needs_only_owner_references(order: ServiceOrder, live: Child, wanted: Body) -> bool:
-    """True if CobaltCore has made the object, and it differs from `wanted` only in owner references and our labels."""
+    """True if CobaltCore created the object, and it differs from `wanted` only in owner references and our labels."""
     has_our_labels = bool(live.metadata.labels.keys() & order.marks.labels.keys())
     if has_our_labels or not order.marks.controls(live.metadata):
         return False
