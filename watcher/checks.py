@@ -7,6 +7,7 @@ fix.
 from __future__ import annotations
 
 import logging
+from enum import Enum, auto
 from functools import partial
 
 from activities.clients.errors import ClusterError
@@ -26,14 +27,28 @@ _NOTHING = {"c5c3.io/start-check": "none"}
 """A selector that matches nothing, so the list tests the permission without transferring objects."""
 
 
+class _ListResult(Enum):
+    OK = auto()
+    FORBIDDEN = auto()
+    UNKNOWN_KIND = auto()
+
+
 async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
     """Waits for the management cluster. Raises `CannotStart` if a permission or an order's CRD is missing there."""
     missing: list[str] = []
-    install = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
     for source in sources_of(registry):
-        if not await _may_list(cluster, source.kind, None, _NOTHING, install=install if source.is_order else ""):
+        result = await _try_list(cluster, source.kind, None, _NOTHING)
+        if result is _ListResult.UNKNOWN_KIND and source.is_order:
+            raise _missing_crd(source.kind, settings)
+        if result is _ListResult.UNKNOWN_KIND:
+            _log_missing_kind(source.kind)
+        elif result is _ListResult.FORBIDDEN:
             missing.append(_name(source.kind))
-    if not await _may_list(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NOTHING):
+
+    result = await _try_list(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NOTHING)
+    if result is _ListResult.UNKNOWN_KIND:
+        _log_missing_kind(SECRET)
+    elif result is _ListResult.FORBIDDEN:
         missing.append(f"secrets in namespace {settings.clusters_namespace}")
     if missing := list(dict.fromkeys(missing)):
         raise CannotStart(
@@ -44,29 +59,27 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
         await _check_lease(cluster, settings)
 
 
-async def _may_list(
-    cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str], *, install: str = ""
-) -> bool:
-    """Returns whether the watcher has the right to list the kind.
-
-    install  for a required kind, the command that creates its CRD. A missing CRD then raises `CannotStart`.
-             Otherwise it is logged, and the result is True
-    """
+async def _try_list(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str]) -> _ListResult:
+    """Lists the kind to find out whether the cluster has it, and whether the watcher has permission."""
     try:
         served = await until_answered(partial(is_served, cluster, kind, namespace, labels))
     except ClusterError as error:
         if error.status == 403:
-            return False
+            return _ListResult.FORBIDDEN
         raise _unusable(error) from None
-    if served:
-        return True
-    if install:
-        raise CannotStart(
-            f"the management cluster does not serve {kind.kind} ({kind.api_version}): install the"
-            f" CustomResourceDefinitions of deploy/crds, by the chart or by `{install}`"
-        )
+    return _ListResult.OK if served else _ListResult.UNKNOWN_KIND
+
+
+def _missing_crd(kind: Kind, settings: WatcherSettings) -> CannotStart:
+    install = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
+    return CannotStart(
+        f"the management cluster does not serve {kind.kind} ({kind.api_version}): install the"
+        f" CustomResourceDefinitions of deploy/crds, by the chart or by `{install}`"
+    )
+
+
+def _log_missing_kind(kind: Kind) -> None:
     _log.debug("%s is not served here; retrying every minute", _name(kind))
-    return True
 
 
 async def _check_lease(cluster: Cluster, settings: WatcherSettings) -> None:
