@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
-from watcher.index.orders import Dependency, Index, Place
+from watcher.index.dependencies import Dependency, Place
+from watcher.index.orders import Index
 from workflows.api.controlplane import ControlPlane, without_consents
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -55,7 +56,7 @@ def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
 
 def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
     """True in a namespace in which a ControlPlane has its Keystone. The Databases of orders are there."""
-    return index.has_keystone(*place)
+    return index.dependencies.has_keystone(*place)
 
 
 def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
@@ -176,11 +177,11 @@ def by_plane(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
     return index.of_plane((_namespace(body), body["metadata"]["name"]))
 
 
-def awaiting_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_awaited_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
     """Maps a secret store that is Ready to the orders that wait for it."""
     if not changes.delivered(body):
         return
-    for ref in index.waiting(Awaited.STORE):
+    for ref in index.orders_waiting_for(Awaited.STORE):
         plane = index.plane(ref)
         views = index.planes.get(plane) if plane else None
         if views is None or views.plane.store_ref["name"] != body["metadata"]["name"]:
@@ -189,11 +190,11 @@ def awaiting_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
             yield ref
 
 
-def awaiting_certificate(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_awaited_certificate(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
     """Maps the Secret with a ControlPlane's OpenBao client certificate to the orders that are waiting for it."""
     if cluster or body["metadata"]["name"] != CLIENT:
         return ()
-    waiting = index.waiting(Awaited.CLIENT_CERTIFICATE)
+    waiting = index.orders_waiting_for(Awaited.CLIENT_CERTIFICATE)
     return (ref for ref in waiting if _plane_namespace(ref, index) == _namespace(body))
 
 
@@ -202,12 +203,12 @@ def _plane_namespace(ref: OrderRef, index: Index) -> str | None:
     return plane[0] if plane else None
 
 
-def citing_deleted(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_deleted_id(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
     """Maps a K-ORC object that is being deleted to the orders whose status names its Keystone id.
 
     A KeystoneService names the other services of its type, and its status is outdated once one of them is gone.
     """
-    return () if changes.not_deleted(body) else index.citing(changes.ids(body)[0])
+    return () if changes.not_deleted(body) else index.orders_that_cite(changes.ids(body)[0])
 
 
 def has_consumer_name(name: str) -> bool:
@@ -279,7 +280,7 @@ def nested_secrets(followed: Dependency, body: Object, registry: Registry) -> fr
 
 def by_nested_secret(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
     """Maps a Secret that a server's spec names to the orders that use that server."""
-    for followed in index.naming((SECRET, cluster, _namespace(body), body["metadata"]["name"])):
+    for followed in index.dependencies.servers_that_use((SECRET, cluster, _namespace(body), body["metadata"]["name"])):
         for ref in index.built_from(followed):
             use = index.registry[ref.kind].plane
             if use is not None and followed[0] in use.nested:

@@ -11,7 +11,8 @@ from collections.abc import Callable, Sequence
 
 from activities.clients.errors import ClusterError
 from watcher.events.handler import EventHandler
-from watcher.index.orders import Dependency, Index
+from watcher.index.dependencies import Dependency
+from watcher.index.orders import Index
 from watcher.informer.stream import Stream
 from workflows.api.kinds import SECRET
 
@@ -25,10 +26,10 @@ async def remember_named_secrets(index: Index, streams: Callable[[], Sequence[St
     """
     known = frozenset[Dependency]()
     while True:
-        await index.named_changed.wait()
-        index.named_changed.clear()
-        new = index.named - known
-        known = index.named
+        await index.dependencies.changed.wait()
+        index.dependencies.changed.clear()
+        new = index.dependencies.all() - known
+        known = index.dependencies.all()
         for kind, cluster, namespace, name in new:
             for stream in streams():
                 covers = stream.cluster.name == cluster and stream.namespace in (None, namespace)

@@ -40,6 +40,10 @@ class Snapshot(NamedTuple):
     def is_live_order(self) -> bool:
         return bool(self.our_marks)
 
+    def has_changed_since(self, before: Snapshot) -> bool:
+        """True if the object has changed in a way that its orders have to reconcile."""
+        return self.facts != before.facts or self.lost_our_marks(before)
+
     def lost_our_marks(self, before: Snapshot) -> bool:
         """True if the order has lost our finalizer, or all its conditions, since the snapshot `before`."""
         return any(had and not has for had, has in zip(before.our_marks, self.our_marks, strict=False))

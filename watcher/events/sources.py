@@ -38,7 +38,7 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
                 store,
                 changes.spec_only,
                 looked_up=mapping.by_store(store),
-                awaited_by=mapping.awaiting_store,
+                awaited_by=mapping.by_awaited_store,
                 kept=lambda _: True,
             )
             for store in kinds.STORE_KINDS.values()
@@ -97,14 +97,14 @@ def _children(registry: Registry, resource: Kind) -> EventSource:
         irrelevant_when_ready=healthy,
     )
     if resource is kinds.KORC_SERVICE:
-        return replace(source, awaited_by=mapping.citing_deleted)
+        return replace(source, awaited_by=mapping.by_deleted_id)
     if resource is not kinds.SECRET:
         return source
     by_name = mapping.by_secret_name([kind.name for kind in registry if kind.delivers])
     return replace(
         source,
         looked_up=by_name,
-        awaited_by=mapping.awaiting_certificate,
+        awaited_by=mapping.by_awaited_certificate,
         kept=mapping.has_consumer_name,
     )
 

@@ -18,7 +18,8 @@ from typing import NamedTuple
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from watcher import changes
-from watcher.index.orders import Index, Plane
+from watcher.index.dependencies import Plane
+from watcher.index.orders import Index
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.openbao import CLIENT, Bao
@@ -70,7 +71,7 @@ class Probes:
         """Probes each awaited dependency once."""
         waiting: dict[tuple[Awaited | Server, Plane], set[OrderRef]] = {}
         for dependency in self._probed:
-            for ref in self._index.waiting(dependency):
+            for ref in self._index.orders_waiting_for(dependency):
                 if plane := self._index.plane(ref):
                     waiting.setdefault((dependency, plane), set()).add(ref)
         self._available = {key: available for key, available in self._available.items() if key in waiting}

@@ -18,7 +18,8 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from watcher import changes
-from watcher.index.orders import Index, Plane
+from watcher.index.dependencies import Plane
+from watcher.index.orders import Index
 from watcher.queue.signals import NotAccepted, Signaller
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY
 from workflows.api.kinds import CONTROL_PLANE
@@ -105,7 +106,7 @@ class PeriodicResyncs:
         condition = find(views.plane.status.conditions, ADMIN_CREDENTIAL_READY) if views else None
         if condition is not None and condition.reason == korc.AUTHENTICATION_FAILED:
             return True
-        return any(self._index.plane(ref) == plane for ref in self._index.reporting(changes.ADMIN_REJECTED))
+        return any(self._index.plane(ref) == plane for ref in self._index.orders_that_report(changes.ADMIN_REJECTED))
 
     async def _resync(self, ref: OrderRef) -> None:
         """Signals the order. If it asks Keystone, waits until its probes have come and gone."""
@@ -127,11 +128,11 @@ class PeriodicResyncs:
         now = time.monotonic()
         known = self._rejections
         self._rejections = {}
-        for ref in list(index.reporting(changes.ADMIN_REJECTED)):
+        for ref in list(index.orders_that_report(changes.ADMIN_REJECTED)):
             plane = index.plane(ref)
             if plane is None:
                 continue  # it was deleted while another order was signaled
-            current = _Rejection(now, index.digest_of_named(plane, ref.kind))
+            current = _Rejection(now, index.dependency_checksum(plane, ref.kind))
             rejection = known.get(ref, current)
             served = OrderRef(kind=CONTROL_PLANE.kind, cluster="", namespace=plane[0], name=plane[1])
             was_probed = index.is_ready(served) and now - rejection.since > _PROBED_SECONDS

@@ -14,18 +14,16 @@ import asyncio
 import heapq
 import itertools
 import logging
-import random
 import time
 from collections.abc import Hashable, Iterable, Sequence
-from dataclasses import dataclass, field
 
 from watcher import metrics
 from watcher.index.orders import Index
-from watcher.index.references import Deferral
 from watcher.queue.backlog import Backlog, Turns
+from watcher.queue.pending import PendingSignal
+from watcher.queue.rates import Rates, TokenBucket
 from watcher.queue.signals import NotAccepted, Signaller
-from workflows.reconcile.order import TURN_SECONDS, OrderRef
-from workflows.reconcile.times import doubled
+from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
 
@@ -36,85 +34,6 @@ _BUSY_TASKS = 10
 """Above this many queued Temporal tasks, the backlog slows to one Ready order a second, so changes are not delayed."""
 
 
-@dataclass(frozen=True)
-class Rates:
-    """The work queue's limits. Times are in seconds.
-
-    fold        minimum interval between two signals to an order
-    fold_child  the same for events of children; longer, as a signal costs four history events and a workflow task
-    hold        the longest time that events of children are held back while their order has no current status
-    turn        the longest time that a signal is deferred for other orders. After it, the order reports its wait
-    blocked     the same limit for `Deferral.BLOCKED`, and for `Deferral.EXPECTED` once no more orders arrive
-    gone        the same limit for `Deferral.GONE`
-    per_second  signals per second in total, with a burst of one second's worth
-    cold        signals per second to converged orders at a cold start
-    """
-
-    fold: float = 0.2
-    fold_child: float = 5.0
-    hold: float = 20.0
-    turn: float = TURN_SECONDS
-    blocked: float = 2.0
-    gone: float = 1.0
-    per_second: float = 50.0
-    concurrency: int = 10
-    cold: float = 10.0
-    first_pause: float = 0.5
-    longest_pause: float = 30.0
-
-
-@dataclass
-class _Signal:
-    """The merged events of one order, and the retry state of their signal. Times are from `time.monotonic()`.
-
-    since, due             when the first event arrived, and when to send the signal
-    fold                   the minimum interval after the order's previous signal
-    of_child               all events came from children
-    irrelevant_when_ready  a Ready order can ignore all events that were enqueued without `origin`
-    unhealthy              the objects, by their `origin`, whose latest event a Ready order cannot ignore
-    may_wait               all events allow deferring the signal while the order waits for other orders
-    wait, wait_ends        why the signal is deferred, and until when
-    arrivals               `References.arrivals` at the last check of that deferral
-    refused_at             when Temporal last rejected the signal
-    alone                  Temporal rejects this order but accepts others
-    """
-
-    since: float
-    due: float
-    fold: float
-    of_child: bool = True
-    irrelevant_when_ready: bool = True
-    unhealthy: set[Hashable] = field(default_factory=set)
-    may_wait: bool = True
-    wait: Deferral | None = None
-    wait_ends: float = 0.0
-    arrivals: int = 0
-    attempts: int = 0
-    refused_at: float = 0.0
-    alone: bool = False
-
-    def add(self, *, of_child: bool, irrelevant_when_ready: bool, origin: Hashable | None, may_wait: bool) -> None:
-        self.may_wait = self.may_wait and may_wait
-        self.of_child = self.of_child and of_child
-        if origin is None:
-            self.irrelevant_when_ready = self.irrelevant_when_ready and irrelevant_when_ready
-        elif irrelevant_when_ready:
-            self.unhealthy.discard(origin)
-        else:
-            self.unhealthy.add(origin)
-
-    @property
-    def matters_when_ready(self) -> bool:
-        return not self.irrelevant_when_ready or bool(self.unhealthy)
-
-    def merge(self, other: _Signal) -> None:
-        """Folds the other signal's events into this signal."""
-        self.fold = min(self.fold, other.fold)
-        self.of_child = self.of_child and other.of_child
-        self.irrelevant_when_ready = self.irrelevant_when_ready and other.irrelevant_when_ready
-        self.unhealthy |= other.unhealthy
-
-
 class WorkQueue:
     """The pending signals. `enqueue` and `add_to_backlog` may be called at any time, and `run` sends the signals."""
 
@@ -122,8 +41,8 @@ class WorkQueue:
         self._signaller = signaller
         self._index = index
         self._rates = rates or Rates()
-        self._pending: dict[OrderRef, _Signal] = {}
-        self._in_flight: dict[OrderRef, _Signal] = {}
+        self._pending: dict[OrderRef, PendingSignal] = {}
+        self._in_flight: dict[OrderRef, PendingSignal] = {}
         self._signalled_at: dict[OrderRef, float] = {}
         self._queue: list[tuple[float, int, OrderRef]] = []
         self._count = itertools.count()
@@ -156,7 +75,7 @@ class WorkQueue:
         times = [self._waits_since(signal) for signal in waiting if not signal.alone]
         return max(0.0, time.monotonic() - min(times)) if times else 0.0
 
-    def _waits_since(self, signal: _Signal) -> float:
+    def _waits_since(self, signal: PendingSignal) -> float:
         if signal.attempts:
             return signal.since
         # A deferred or rate-limited signal does not count as stuck as long as Temporal accepts other signals.
@@ -187,7 +106,7 @@ class WorkQueue:
             signalled_at = self._signalled_at.get(ref, 0.0)
             signal = self._pending.get(ref)
             if signal is None:
-                signal = _Signal(now, max(now, signalled_at + fold), fold)
+                signal = PendingSignal(now, max(now, signalled_at + fold), fold)
                 self._schedule(ref, signal)
             else:
                 metrics.SIGNALS.add(1, {"outcome": "folded"})
@@ -211,7 +130,7 @@ class WorkQueue:
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._feed())
-            bucket = _Bucket(self._rates.per_second)
+            bucket = TokenBucket(self._rates.per_second)
             slots = asyncio.Semaphore(self._rates.concurrency)
             while True:
                 ref = await self._next()
@@ -231,11 +150,11 @@ class WorkQueue:
             self._collect_due()
             while ref := self._due.pop():
                 signal = self._pending[ref]
-                self._update_wait(ref, signal)
+                signal.update_wait(ref, self._index, self._rates)
                 if signal.wait_ends > time.monotonic():
-                    self._put_off(ref, signal, signal.wait_ends)
-                elif self._is_held(ref, signal):
-                    self._put_off(ref, signal, time.monotonic() + _HELD_SECONDS)
+                    self._defer(ref, signal, signal.wait_ends)
+                elif signal.is_held(ref, self._index, self._rates):
+                    self._defer(ref, signal, time.monotonic() + _HELD_SECONDS)
                 elif not signal.matters_when_ready and self._index.is_ready(ref):
                     del self._pending[ref]
                     metrics.SIGNALS.add(1, {"outcome": "forgotten"})
@@ -255,39 +174,9 @@ class WorkQueue:
             if signal is not None and signal.due == due and ref not in self._in_flight:  # otherwise it is stale
                 self._due.add(ref, self._index.tenant(ref), first=self._index.statistics.is_pressing(ref))
 
-    def _update_wait(self, ref: OrderRef, signal: _Signal) -> None:
-        """Records what the signal waits for now. Each new cause has its own time, within `Rates.turn` in all."""
-        wait = None
-        if signal.may_wait and not signal.attempts:
-            wait = self._index.links.wait_of(ref) if ref in self._index else Deferral.GONE
-        # A large batch that is sorted by kind takes longer than `Rates.blocked` to arrive.
-        arrivals = self._index.links.arrivals(ref)
-        batch_goes_on = wait is Deferral.EXPECTED and arrivals > signal.arrivals
-        signal.arrivals = arrivals
-        if wait is signal.wait and not batch_goes_on:
-            return
-        rates = self._rates
-        seconds = {
-            None: 0.0,
-            Deferral.TURN: rates.turn,
-            Deferral.EXPECTED: rates.blocked,
-            Deferral.BLOCKED: rates.blocked,
-            Deferral.GONE: rates.gone,
-        }[wait]
-        signal.wait = wait
-        signal.wait_ends = min(time.monotonic() + seconds, signal.since + rates.turn)
-
-    def _put_off(self, ref: OrderRef, signal: _Signal, due: float) -> None:
+    def _defer(self, ref: OrderRef, signal: PendingSignal, due: float) -> None:
         signal.due = due
         heapq.heappush(self._queue, (due, next(self._count), ref))
-
-    def _is_held(self, ref: OrderRef, signal: _Signal) -> bool:
-        """True if the signal is to wait, because it has only events of children and the order has no current status.
-
-        The order's steps are still running then, and watch those children themselves. `Rates.hold` limits the wait.
-        """
-        is_recent = time.monotonic() - signal.since < self._rates.hold
-        return signal.of_child and is_recent and self._index.is_unreported(ref)
 
     async def _send(self, ref: OrderRef) -> None:
         signal = self._in_flight[ref]
@@ -308,28 +197,22 @@ class WorkQueue:
                 again.due = max(again.due, signalled_at + again.fold)
                 self._schedule(ref, again)
 
-    def _schedule(self, ref: OrderRef, signal: _Signal) -> None:
+    def _schedule(self, ref: OrderRef, signal: PendingSignal) -> None:
         self._pending[ref] = signal
         if ref not in self._in_flight:
             heapq.heappush(self._queue, (signal.due, next(self._count), ref))
             self._wake.set()
 
-    def _retry_later(self, ref: OrderRef, signal: _Signal, error: NotAccepted) -> None:
-        limit = doubled(self._rates.first_pause, signal.attempts, self._rates.longest_pause)
-        now = time.monotonic()
+    def _retry_later(self, ref: OrderRef, signal: PendingSignal, error: NotAccepted) -> None:
         if meanwhile := self._pending.get(ref):
             signal.merge(meanwhile)
-        # If other signals were accepted since the last rejection, the cause is this order, regardless of the error.
-        others_accepted = 0 < signal.refused_at < self._accepted_at
-        if others_accepted or not error.affects_all:
-            signal.alone = True
-        signal.due = now + limit * random.uniform(0.5, 1)
-        signal.attempts = signal.attempts + 1
-        signal.refused_at = now
+        signal.back_off(self._rates, affects_all=error.affects_all, last_accepted_at=self._accepted_at)
         self._pending[ref] = signal
         metrics.SIGNALS.add(1, {"outcome": "refused"})
+        self._log_rejection(ref, signal, error)
 
-        # An outage is logged once for all orders, and an order's own problem once for that order.
+    def _log_rejection(self, ref: OrderRef, signal: PendingSignal, error: NotAccepted) -> None:
+        """Warns once about an outage, and once about each order's own problem. Repetitions go to the debug log."""
         if signal.alone:
             is_repeated = signal.attempts > 1
         else:
@@ -383,19 +266,3 @@ class WorkQueue:
                 await asyncio.sleep(max(1 / self._rates.cold, 1 if busy else 0))
                 if ref := self._backlog.converged.pop():
                     self.enqueue([ref])
-
-
-class _Bucket:
-    """A token bucket that allows `per_second` signals a second, and a burst of that many."""
-
-    def __init__(self, per_second: float) -> None:
-        self._per_second = per_second
-        self._tokens = per_second
-        self._at = time.monotonic()
-
-    async def take(self) -> None:
-        now = time.monotonic()
-        self._tokens = min(self._per_second, self._tokens + (now - self._at) * self._per_second) - 1
-        self._at = now
-        if self._tokens < 0:
-            await asyncio.sleep(-self._tokens / self._per_second)

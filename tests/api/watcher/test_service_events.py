@@ -26,7 +26,7 @@ from tests.support.watcher.place import (
     watching,
     woken,
 )
-from watcher.queue.workqueue import Rates
+from watcher.queue.rates import Rates
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     CONTROL_PLANE,

@@ -19,7 +19,7 @@ from deploy.local.part import Stack
 from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
 from tests.support.watcher.place import Mine, Place, operator, place_on, quiet, watching
-from watcher.index.orders import Plane
+from watcher.index.dependencies import Plane
 from watcher.queue.signals import TemporalSignaller
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.reconcile.order import OrderRef

@@ -25,8 +25,8 @@ from tests.support.waiting import until
 from tests.support.watcher.running import running
 from tests.support.world import CRD
 from watcher.engine import Engine
+from watcher.queue.rates import Rates
 from watcher.queue.signals import TemporalSignaller
-from watcher.queue.workqueue import Rates
 from worker import assembly
 from worker.settings import WorkerSettings
 from workflows.api.kinds import PUSH_SECRET, SECRET, Kind

@@ -7,7 +7,7 @@ import time
 from collections.abc import AsyncIterator
 from typing import Any
 
-from watcher.index.orders import Plane
+from watcher.index.dependencies import Plane
 from watcher.queue.signals import NotAccepted
 from workflows.api.lockout import Lockout
 from workflows.reconcile.order import OrderRef

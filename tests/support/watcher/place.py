@@ -21,10 +21,10 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.index.orders import Plane
+from watcher.index.dependencies import Plane
 from watcher.informer.stream import Pace
+from watcher.queue.rates import Rates
 from watcher.queue.signals import Signaller
-from watcher.queue.workqueue import Rates
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

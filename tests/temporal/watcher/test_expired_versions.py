@@ -13,8 +13,8 @@ from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.informer.stream import Pace
+from watcher.queue.rates import Rates
 from watcher.queue.signals import TemporalSignaller
-from watcher.queue.workqueue import Rates
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 

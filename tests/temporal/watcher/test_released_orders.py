@@ -12,7 +12,7 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.index.orders import Plane
+from watcher.index.dependencies import Plane
 from watcher.queue.signals import TemporalSignaller
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

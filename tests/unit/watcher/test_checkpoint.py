@@ -16,8 +16,8 @@ from tests.support.watcher.objects import Recorder, child, order, plane, ready, 
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.checkpoint import FINGERPRINTS, NAME
+from watcher.queue.rates import Rates
 from watcher.queue.signals import NotAccepted
-from watcher.queue.workqueue import Rates
 from workflows.registry import REGISTRY
 
 NAMES = "abcdefghijkl"

@@ -36,8 +36,8 @@ from watcher.events.sources import sources_of
 from watcher.health import Health
 from watcher.informer.stream import Pace
 from watcher.queue import recovery
+from watcher.queue.rates import Rates
 from watcher.queue.signals import NotAccepted
-from watcher.queue.workqueue import Rates
 from workflows.api.kinds import Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

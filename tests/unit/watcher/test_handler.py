@@ -344,7 +344,7 @@ def test_secret_named_by_the_planes_broker_signals_only_its_vhosts() -> None:
         house.handler(SECRET).on_event("MODIFIED", found)
         return house.changed()
 
-    assert (SECRET, "", "openstack", "tls") in house.index.named
+    assert (SECRET, "", "openstack", "tls") in house.index.dependencies.all()
     assert (renewed("tls", "1"), renewed("tls", "1"), renewed("other", "2")) == ({vhost}, set(), set())
     checkpoint = house.index.surroundings(vhost)
     assert renewed("tls", "3") == {vhost}

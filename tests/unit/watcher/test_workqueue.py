@@ -13,8 +13,9 @@ from tests.support import clock
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
 from watcher.index.orders import Index
+from watcher.queue.rates import Rates
 from watcher.queue.signals import NotAccepted
-from watcher.queue.workqueue import Rates, WorkQueue
+from watcher.queue.workqueue import WorkQueue
 from workflows.registry import REGISTRY
 
 DOWN = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
