@@ -17,7 +17,9 @@ import activities.kinds.keystoneuser
 import activities.kinds.mariadbdatabase.cutoff
 import activities.kinds.mariadbdatabase.delivery
 import activities.kinds.mariadbdatabase.provision
-import activities.kinds.mariadbdatabase.removal
+import activities.kinds.mariadbdatabase.removal.access
+import activities.kinds.mariadbdatabase.removal.children
+import activities.kinds.mariadbdatabase.removal.data
 import activities.kinds.rabbitmqvhost.cutoff
 import activities.kinds.rabbitmqvhost.removal
 import activities.kinds.rabbitmqvhost.steps
@@ -41,7 +43,9 @@ FUNCTIONS = Functions(
     kinds.keystoneservice.publish,
     kinds.mariadbdatabase.provision,
     kinds.mariadbdatabase.delivery,
-    kinds.mariadbdatabase.removal,
+    kinds.mariadbdatabase.removal.access,
+    kinds.mariadbdatabase.removal.children,
+    kinds.mariadbdatabase.removal.data,
     kinds.mariadbdatabase.cutoff,
     kinds.keystonecatalogentry,
     kinds.rabbitmqvhost.steps,

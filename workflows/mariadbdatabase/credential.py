@@ -254,7 +254,7 @@ def _describe_lost_mark(order: DatabaseOrder, key: str) -> str:
     return (
         "The schema has lost its mark, as after a DROP DATABASE. So deletionPolicy Delete would keep its data, and a"
         " re-created order would not get it back. Run this with the delivered login, and resync the order:"
-        f" {schema.marking(order.schema_name, key)}."
+        f" {schema.set_owner_statement(order.schema_name, key)}."
     )
 
 

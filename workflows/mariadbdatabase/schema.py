@@ -37,7 +37,7 @@ def is_reserved(schema: str) -> bool:
     return schema.lower() in _RESERVED
 
 
-def claiming(schema: str, key: str, keystone_namespace: str, *, is_new: bool = False) -> Role:
+def create_script(schema: str, key: str, keystone_namespace: str, *, is_new: bool = False) -> Role:
     """Returns a script that creates the schema with `key` as its comment, and fails if the schema is foreign.
 
     is_new  first remove the connections and locked users of an earlier schema, because MariaDB keeps their privileges
@@ -54,7 +54,7 @@ def claiming(schema: str, key: str, keystone_namespace: str, *, is_new: bool = F
     return statement_role(keystone_namespace, *before, create, check)
 
 
-def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool) -> Role:
+def drop_script(schema: str, key: str, keystone_namespace: str, *, with_data: bool) -> Role:
     """Returns a script that drops the schema if its comment is `key`.
 
     It fails with `TAKEN` if the schema is foreign, or has tables and `with_data` is False.
@@ -66,24 +66,24 @@ def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool)
     return statement_role(keystone_namespace, *checks, users.stop_events(schema), _drop(schema))
 
 
-def owning(schema: str, key: str, keystone_namespace: str) -> Role:
+def check_not_foreign_script(schema: str, key: str, keystone_namespace: str) -> Role:
     """Returns a read-only script that fails if the schema is foreign. A missing schema passes."""
     return statement_role(keystone_namespace, _fail_if_foreign(schema, key))
 
 
-def present(schema: str, key: str, keystone_namespace: str) -> Role:
+def check_owned_script(schema: str, key: str, keystone_namespace: str) -> Role:
     """Returns a read-only script that fails if the schema is foreign or missing."""
     marked = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT='{key}'"
     return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({marked})"))
 
 
-def existing(schema: str, keystone_namespace: str) -> Role:
+def check_exists_script(schema: str, keystone_namespace: str) -> Role:
     """Returns a read-only script that fails if the schema is missing. A foreign schema passes."""
     named = f"SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME='{schema}'"
     return statement_role(keystone_namespace, fail_if_any(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({named})"))
 
 
-def clearing(schema: str, keystone_namespace: str) -> Role:
+def drop_recreated_script(schema: str, keystone_namespace: str) -> Role:
     """Returns a script that drops the schema if mariadb-operator has recreated it and it is still empty.
 
     The operator recreates a manually dropped schema after some time, with `COLLATION` and without a comment.
@@ -92,12 +92,12 @@ def clearing(schema: str, keystone_namespace: str) -> Role:
     return statement_role(keystone_namespace, check, _drop(schema))
 
 
-def recreated(schema: str, keystone_namespace: str) -> Role:
+def check_recreated_script(schema: str, keystone_namespace: str) -> Role:
     """Returns a read-only script that fails if the schema exists and mariadb-operator did not create it."""
     return statement_role(keystone_namespace, fail_if_any(_select_if_made_by_hand(schema)))
 
 
-def freeing(schema: str, keystone_namespace: str) -> Role:
+def cleanup_script(schema: str, keystone_namespace: str) -> Role:
     """Returns a script that cleans up after a dropped schema: it closes its connections and drops its locked users.
 
     Otherwise they would have access to the next schema of that name. The script does nothing if the schema exists.
@@ -105,7 +105,7 @@ def freeing(schema: str, keystone_namespace: str) -> Role:
     return statement_role(keystone_namespace, users.free_name(schema))
 
 
-def marking(schema: str, key: str) -> str:
+def set_owner_statement(schema: str, key: str) -> str:
     """Returns the SQL statement with which an administrator assigns the schema to the order that has this key."""
     return f"ALTER DATABASE `{schema}` COMMENT '{key}'"
 
@@ -131,3 +131,10 @@ def _select_if_made_by_hand(schema: str) -> str:
     """Returns a query that finds the schema if its comment or collation is not what mariadb-operator gives it."""
     differs = f"SCHEMA_NAME='{schema}' AND (SCHEMA_COMMENT<>'' OR DEFAULT_COLLATION_NAME<>'{COLLATION}')"
     return f"SELECT 1 FROM information_schema.SCHEMATA WHERE {differs}"
+
+
+# Aliases for existing imports.
+claiming = create_script
+dropping = drop_script
+clearing = drop_recreated_script
+freeing = cleanup_script

@@ -60,7 +60,7 @@ async def record_loss_if_missing(ctx: DatabaseContext, guard: WriteGuard, sessio
         return
     try:
         exists = await session.run(
-            ctx.checking_role_name, schema.existing(ctx.schema_name, ctx.plane.keystone_namespace)
+            ctx.checking_role_name, schema.check_exists_script(ctx.schema_name, ctx.plane.keystone_namespace)
         )
     except OpenBaoError as error:
         if not refuses_statements(error):
@@ -79,8 +79,8 @@ async def _has_lost_access(ctx: DatabaseContext, seen: Seen, session: Session, u
     # A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
     if ctx.inputs.order.status.get("credentialsRefreshedAt") != credential.refresh_time(ctx.order, seen):
         return False
-    checking = users.checking(user, ctx.plane.keystone_namespace)
-    return not await session.run(ctx.checking_role_name, checking, _CHECK_SECONDS)
+    check_user = users.check_user_script(user, ctx.plane.keystone_namespace)
+    return not await session.run(ctx.checking_role_name, check_user, _CHECK_SECONDS)
 
 
 async def _keep_schema(ctx: DatabaseContext, session: Session) -> str:
@@ -92,16 +92,16 @@ async def _keep_schema(ctx: DatabaseContext, session: Session) -> str:
     if claim is None or claim.holder != ctx.inputs.ref.workflow_id or not claim.key:
         return ""
     marked = (ctx.schema_name, claim.key, ctx.plane.keystone_namespace)
-    if await session.run(ctx.checking_role_name, schema.present(*marked), _CHECK_SECONDS):
+    if await session.run(ctx.checking_role_name, schema.check_owned_script(*marked), _CHECK_SECONDS):
         return ""
-    if not await session.run(ctx.checking_role_name, schema.owning(*marked), _CHECK_SECONDS):
+    if not await session.run(ctx.checking_role_name, schema.check_not_foreign_script(*marked), _CHECK_SECONDS):
         return claim.key
     if ctx.guard is None:
         ctx.note_skipped_write()
         return ""
     await _record_loss(ctx, ctx.guard)
     await ctx.guard.check()
-    if not await session.run(ctx.order.claiming_role_name, schema.claiming(*marked)):
+    if not await session.run(ctx.order.claiming_role_name, schema.create_script(*marked)):
         return claim.key
     return ""
 

@@ -253,19 +253,21 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, session: Session, *, h
         servers = await Servers.read(ctx)
         await servers.close_leftovers(session, order.schema_name, namespace)
     await ctx.guard.check()
-    claiming = schema.claiming(order.schema_name, key, namespace, is_new=order.new)
-    owning = schema.owning(order.schema_name, key, namespace)
+    create = schema.create_script(order.schema_name, key, namespace, is_new=order.new)
+    check_not_foreign = schema.check_not_foreign_script(order.schema_name, key, namespace)
     try:
-        is_ours = await session.run(order.claiming_role_name, claiming)
-        if order.new and not is_ours and await session.run(order.claiming_role_name, owning):
+        is_ours = await session.run(order.claiming_role_name, create)
+        if order.new and not is_ours and await session.run(order.claiming_role_name, check_not_foreign):
             # No schema has the name, but users have grants on it. They may be this order's, from before a restore.
             await session.revoke(order.role_name)
-            is_ours = await session.run(order.claiming_role_name, claiming)
+            is_ours = await session.run(order.claiming_role_name, create)
             if not is_ours:
                 return provision.users_are_left(order)
         if has_database and not is_ours:
             # mariadb-operator may have created the schema for the restored Database, without the key.
-            is_ours = await session.run(order.claiming_role_name, schema.recreated(order.schema_name, namespace))
+            is_ours = await session.run(
+                order.claiming_role_name, schema.check_recreated_script(order.schema_name, namespace)
+            )
     except OpenBaoError as error:
         if not error.closed:
             raise

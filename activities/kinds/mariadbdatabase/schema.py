@@ -107,7 +107,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
         return await ctx.once(operation, partial(session.run, role_name, role))
 
     try:
-        dropped = await run("drop", schema.dropping(name, leaving.key, leaving.namespace, with_data=with_data))
+        dropped = await run("drop", schema.drop_script(name, leaving.key, leaving.namespace, with_data=with_data))
     except OpenBaoError as error:
         if not error.closed or ctx.inputs.order.status.get("roleName"):
             raise
@@ -117,12 +117,12 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
 
     # The drop fails in the same way for a foreign schema and for one with tables. Only the latter stays claimed.
     if not dropped and not with_data:
-        is_ours = await run("check the owner", schema.owning(name, leaving.key, leaving.namespace))
+        is_ours = await run("check the owner", schema.check_not_foreign_script(name, leaving.key, leaving.namespace))
         if is_ours:
             return Fate.KEPT  # it was not dropped because it has tables
     if not dropped and with_data and leaving.had_database:
         # After a manual drop, mariadb-operator creates the schema again, without the order's key as its comment.
-        dropped = await run("drop if empty", schema.clearing(name, leaving.namespace))
+        dropped = await run("drop if empty", schema.drop_recreated_script(name, leaving.namespace))
     if dropped and leaving.had_database:
         await free_name(ctx, session, leaving)
     if dropped:
@@ -142,8 +142,8 @@ async def free_name(ctx: DatabaseContext, session: Session, leaving: LeavingSche
     """
     await leaving.servers.close_leftovers(session, ctx.schema_name, leaving.namespace)
     try:
-        freeing = schema.freeing(ctx.schema_name, leaving.namespace)
-        await ctx.once("free the name", partial(session.run, ctx.checking_role_name, freeing))
+        cleanup = schema.cleanup_script(ctx.schema_name, leaving.namespace)
+        await ctx.once("free the name", partial(session.run, ctx.checking_role_name, cleanup))
     except OpenBaoError as error:
         if not refuses_statements(error):
             raise
