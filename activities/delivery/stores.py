@@ -47,7 +47,7 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
     if ready is None:
         return f"{named} is not ready (External Secrets has not reported on it yet)."
     fault = f"{named} is not ready (External Secrets: {ready.reason}: {ready.message})."
-    return fault if _is_served(ctx, store) else f"{fault} {describe_recheck(store)}"
+    return fault if _is_own_store(ctx, store) else f"{fault} {describe_recheck(store)}"
 
 
 async def backup_fault(ctx: StepContext) -> str:
@@ -87,7 +87,7 @@ async def release_or_wake(ctx: StepContext, namespace: str) -> None:
         return
     if store.deleting:
         await _release(ctx, namespace)
-    elif _is_served(ctx, store):
+    elif _is_own_store(ctx, store):
         await _wake(ctx, store)
 
 
@@ -101,7 +101,7 @@ async def _read(ctx: StepContext, namespace: str) -> Child | None:
     return child_of(kind, raw) if raw else None
 
 
-def _is_served(ctx: StepContext, store: Child) -> bool:
+def _is_own_store(ctx: StepContext, store: Child) -> bool:
     """True if c5c3-orders has created this store for the ControlPlane. It never writes to any other store."""
     plane = ctx.plane.metadata
     labels = {PLANE_NAME: plane.name, PLANE_NAMESPACE: plane.namespace}
@@ -109,7 +109,7 @@ def _is_served(ctx: StepContext, store: Child) -> bool:
 
 
 async def _release(ctx: StepContext, namespace: str) -> None:
-    if ctx.plane.metadata.deletion_timestamp or await _terminating(ctx.management, namespace):
+    if ctx.plane.metadata.deletion_timestamp or await _is_terminating(ctx.management, namespace):
         return  # the store would not come back, and the removal of the orders needs it to delete their backups
     body = reference(PUSH_SECRET, namespace, f"{ctx.marks.prefix}backup")
 
@@ -161,7 +161,7 @@ async def is_stranded(cluster: Cluster, push: Child, *, last: bool = False) -> b
         if kind is None or not ref.get("name"):
             return False  # only External Secrets can resolve this reference
         if store := await cluster.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]):
-            if not await _terminating(cluster, namespace):
+            if not await _is_terminating(cluster, namespace):
                 return False
             # Missing credentials cannot be recreated in a terminating namespace.
             return last or await _lacks_credentials(cluster, store, namespace)
@@ -176,7 +176,7 @@ async def _lacks_credentials(cluster: Cluster, store: Object, namespace: str) ->
     return False
 
 
-async def _terminating(cluster: Cluster, namespace: str) -> bool:
+async def _is_terminating(cluster: Cluster, namespace: str) -> bool:
     """True if the namespace is being deleted, so that nothing can be created in it."""
     raw = await namespaces.read(cluster, namespace)
     return raw is not None and "deletionTimestamp" in raw["metadata"]

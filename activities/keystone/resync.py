@@ -24,12 +24,12 @@ async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, {*kinds, proof_kind(ctx.plane)})
         # The id is the same in each attempt, so a repeated activity goes on with its probes.
-        state = inquiry.begun(activity.info().scheduled_time.isoformat(), projection.seen)
+        state = inquiry.start_if_due(activity.info().scheduled_time.isoformat(), projection.seen)
         reply = Reply()
         if state.id:
             reply = await projection.drive(partial(inquiry.reply, state))
         if not reply.linger:
-            await projection.drive(partial(inquiry.closing, reply))
+            await projection.drive(partial(inquiry.final_writes, reply))
             if state.id:
                 state = decide.closed(state, reply, projection.seen.now)
         return Inspected(verdicts=inquiry.verdicts(state, projection.seen), state=state)

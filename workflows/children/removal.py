@@ -56,7 +56,7 @@ def decide_removal(
     controllers: dict[Kind, Controller] = {}
     for children in declared:
         controllers.setdefault(children.resource, children.controller)
-    leaving = _leaving(controllers, marks, seen, keeps)
+    leaving = _children_to_remove(controllers, marks, seen, keeps)
     sweep = Sweep(leaving=leaving, marks=marks, plane=plane, seen=seen, keeps=keeps, since=since)
     writes: list[Write] = []
     left: list[str] = []
@@ -87,7 +87,7 @@ def decide_removal(
     return Removing(writes=tuple(writes), left=tuple(left), linger=bool(left) and can_finish)
 
 
-def _leaving(kinds: Iterable[Kind], marks: Marks, seen: Seen, keeps: Keeps) -> tuple[Child, ...]:
+def _children_to_remove(kinds: Iterable[Kind], marks: Marks, seen: Seen, keeps: Keeps) -> tuple[Child, ...]:
     """Returns the children to remove, sorted by kind and name. That puts a child before its probes."""
     leaving = []
     for kind in kinds:

@@ -18,7 +18,7 @@ from workflows.keystone import korc, lookup
 from workflows.keystone.lookup import Asking, Found, Gone, Lookup, look_up
 from workflows.keystone.manifests import imported
 from workflows.keystone.provision import adoption
-from workflows.keystone.provision.probing import claiming, repeat_if_stale
+from workflows.keystone.provision.probing import acquire_claim, repeat_if_stale
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body, Seen, reference_to
 from workflows.reconcile.order import OrderRef
@@ -69,7 +69,7 @@ def decide_new(order: OrderRef, type_: ServiceType, seen: Seen) -> ChildState:
         return unused
     holder = seen.claims.get(type_.claim)
     if holder is None:
-        claim = claiming(plane.namespace, type_.claim, "servicetype")
+        claim = acquire_claim(plane.namespace, type_.claim, "servicetype")
         return ChildState(phase=Phase.WAITING, message="The service type is about to be claimed.", writes=(claim,))
     if holder != order.workflow_id:
         lease = f"Lease {plane.namespace}/{type_.claim}"

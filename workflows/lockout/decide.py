@@ -191,7 +191,7 @@ def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now
     waits = [] if report.phase is LockoutPhase.TAKEN else _not_yet_stopped(tenant, report, now)
     entries = [*accesses, *waits]
     phase = LockoutPhase.TAKING if any(entry.pending for entry in entries) else LockoutPhase.TAKEN
-    return _entering(report, phase, now).listing(entries)
+    return _enter_phase(report, phase, now).listing(entries)
 
 
 def after_giving_back(
@@ -202,7 +202,7 @@ def after_giving_back(
     waits = [wait for wait in _not_yet_stopped(tenant, report, now) if wait.pending]
     entries = [*accesses, *_projects_without_child(lockout, accesses), *waits]
     phase = LockoutPhase.GIVING_BACK if any(entry.pending for entry in entries) else LockoutPhase.RESTORING
-    return _entering(report, phase, now).listing(entries)
+    return _enter_phase(report, phase, now).listing(entries)
 
 
 def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datetime) -> Report:
@@ -218,7 +218,7 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
         # The undo has to end, so the orders that are still not Ready are reported with their cause and given up.
         orders = [entry.model_copy(update={"final": not entry.done}) for entry in orders]
     phase = LockoutPhase.RESTORING if any(entry.pending for entry in orders) else LockoutPhase.RESTORED
-    return _entering(report, phase, now).listing([*entries, *orders])
+    return _enter_phase(report, phase, now).listing([*entries, *orders])
 
 
 def without_plane(lockout: Lockout, report: Report, now: datetime) -> Report:
@@ -231,7 +231,7 @@ def without_plane(lockout: Lockout, report: Report, now: datetime) -> Report:
         # The undo must not finish, because that deletes the Lease while users may still be disabled.
         return report.model_copy(update={"trouble": message})
     entry = Access(order=_ALL_KINDS, what="all access", final=True, message=message)
-    return _entering(report, LockoutPhase.RESTORED if lockout.undo else LockoutPhase.TAKEN, now).listing([entry])
+    return _enter_phase(report, LockoutPhase.RESTORED if lockout.undo else LockoutPhase.TAKEN, now).listing([entry])
 
 
 def is_expired(report: Report, now: datetime) -> bool:
@@ -327,7 +327,7 @@ def _of_cluster(message: str) -> Access:
     return Access(order=_ALL_KINDS, what=_ORDERS, message=message)
 
 
-def _entering(report: Report, phase: LockoutPhase, now: datetime) -> Report:
+def _enter_phase(report: Report, phase: LockoutPhase, now: datetime) -> Report:
     return report if phase is report.phase else report.model_copy(update={"phase": phase, "entered": now})
 
 

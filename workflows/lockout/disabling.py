@@ -157,8 +157,8 @@ def _retry_creation(child: Child, children: Manifests, lockout: Lockout, seen: S
 def _read_and_disable(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
     """Imports the resource to record whether it was enabled, and then disables it."""
     if not lookup.is_importable(child.status.id):  # fall back to the child's own status
-        disabling = _disable(child, _state_to_record(child, reported=child), request, children, None)
-        return pending(what, "It is about to be disabled.", [disabling])
+        disable = _disable(child, _state_to_record(child, reported=child), request, children, None)
+        return pending(what, "It is about to be disabled.", [disable])
 
     probe = _read(what, child, children, seen)
     if isinstance(probe, Progress):
@@ -170,8 +170,8 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     is_enabled_by_hand = _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child)
     if is_enabled_by_hand and not adoption.changed_by_hand(child, probe):
         return _wake_to_disable(what, child, probe, children, seen)
-    disabling = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
-    return pending(what, "It is about to be disabled.", [disabling, write(Act.DELETE, reference_to(probe))])
+    disable = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
+    return pending(what, "It is about to be disabled.", [disable, write(Act.DELETE, reference_to(probe))])
 
 
 def _is_latched_as_disabled(child: Child) -> bool:
@@ -179,10 +179,10 @@ def _is_latched_as_disabled(child: Child) -> bool:
 
 
 def _enable(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
-    def enabling(probe: Child | None) -> Write:
+    def enable(probe: Child | None) -> Write:
         return _write(child, children, probe, enabled=True)
 
-    return read_and_write(what, "It is about to be enabled.", child, enabling, children, seen)
+    return read_and_write(what, "It is about to be enabled.", child, enable, children, seen)
 
 
 def read_and_write(

@@ -86,7 +86,7 @@ def changes(
     for verdict in decided.values():
         updated[verdict.type] = _condition(stored.get(verdict.type), verdict, generation, now)
     wanted: dict[str, Any] = {"observedGeneration": generation, **fields}
-    patch = {key: _replacing(live.get(key), value) for key, value in wanted.items() if live.get(key) != value}
+    patch = {key: _replacement_patch(live.get(key), value) for key, value in wanted.items() if live.get(key) != value}
     if list(updated.values()) != list(stored.values()):
         # The Reason column of `kubectl get -o wide` shows the first False condition. `Ready` comes last so that the
         # column shows the cause, unless that cause is a pause.
@@ -95,11 +95,11 @@ def changes(
     return patch or None
 
 
-def _replacing(old: Any, new: Any) -> Any:
+def _replacement_patch(old: Any, new: Any) -> Any:
     """Returns the merge patch that replaces the old value entirely, by setting each removed key of a map to null."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         removed = {key: None for key in old if key not in new}
-        return removed | {key: _replacing(old.get(key), value) for key, value in new.items()}
+        return removed | {key: _replacement_patch(old.get(key), value) for key, value in new.items()}
     return new
 
 

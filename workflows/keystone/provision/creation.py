@@ -80,7 +80,7 @@ def _collision(order: OrderRef, probed: Probed, probe: Child, seen: Seen) -> Chi
     claim is gone.
     """
     collision = probing.collision(probed, probe, seen)
-    reading = probing.reading_claim(probe.metadata.namespace, probed.claim)
+    reading = probing.read_claim(probe.metadata.namespace, probed.claim)
     if probed.claim not in seen.claims and reading.key not in seen.absent:
         return replace(collision, writes=(reading,))
 
@@ -111,7 +111,7 @@ def take_claim(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None
         return _claimed_by_another(probed)
 
     namespace = probed.child["metadata"]["namespace"]
-    claim = probing.claiming(namespace, probed.claim, probed.child["kind"].kind.lower())
+    claim = probing.acquire_claim(namespace, probed.claim, probed.child["kind"].kind.lower())
     if probed.folded_claim:
         claim = legacy.with_folded_claim(claim, probed.folded_claim)
     message = f"{probed.wording.subject} is about to be claimed."

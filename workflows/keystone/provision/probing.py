@@ -199,12 +199,12 @@ def has_lost_resource(probe: Child) -> bool:
     return bool(probe.status.id) and korc.terminal_error(probe) is not None
 
 
-def reading_claim(namespace: str, lease: str) -> Write:
+def read_claim(namespace: str, lease: str) -> Write:
     """Returns the request to find out who holds the Lease `lease`, without claiming it."""
     return Write(act=Act.READ_CLAIM, kind=LEASE, namespace=namespace, name=lease)
 
 
-def claiming(namespace: str, lease: str, label: str) -> Write:
+def acquire_claim(namespace: str, lease: str, label: str) -> Write:
     """Returns the write that claims a name with the Lease `lease`. `label` is the kind of name, such as `project`."""
     return Write(
         act=Act.CLAIM, kind=LEASE, namespace=namespace, name=lease, body={"metadata": {"labels": {CLAIMS: label}}}

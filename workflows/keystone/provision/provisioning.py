@@ -28,7 +28,7 @@ from workflows.keystone.child import (
     state_of,
     unlatch,
 )
-from workflows.keystone.provision import adoption, creation, probing, updates
+from workflows.keystone.provision import adoption, creation, drift, probing, updates
 from workflows.keystone.provision.probing import Probed
 from workflows.reconcile.decision import Act, write
 from workflows.reconcile.naming import LONGEST_PROJECT_NAME, keystone_name_key
@@ -175,8 +175,8 @@ def _find_restored_project(probed: Probed, child: Child, wanted: Body, seen: See
     if is_foreign and korc.up_to_date(probe):  # K-ORC reports the id before the tags
         return None
     return (
-        updates.check_unchanged(probed, child, wanted, seen)
-        or updates.check_import_is_recent(probed, seen)
+        drift.check_unchanged(probed, child, wanted, seen)
+        or drift.check_import_is_recent(probed, seen)
         or retry_latched(child, seen)
     )
 
@@ -203,7 +203,7 @@ def _update_if_outdated(probed: Probed, child: Child, wanted: Body, seen: Seen) 
     """Applies the manifest to a child that differs from it, once that is safe."""
     if as_declared(child, wanted):
         return None
-    update = updates.applying(probed, child, wanted)
+    update = drift.apply_manifest(probed, child, wanted)
     if includes(child.spec, wanted["spec"]):
         return update  # only the metadata changes, which does not wake K-ORC
     return _check_wake_up(probed, child, wanted, seen) or update
@@ -302,4 +302,4 @@ def _check_search_by_name(probed: Probed, child: Child, wanted: Body, seen: Seen
     if not probe.status.id:
         return None  # the name is free
     # The resource is not foreign, so it is the order's own. K-ORC will find it and make it match the spec.
-    return updates.check_unchanged(probed, child, wanted, seen) or updates.check_import_is_recent(probed, seen)
+    return drift.check_unchanged(probed, child, wanted, seen) or drift.check_import_is_recent(probed, seen)

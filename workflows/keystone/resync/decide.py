@@ -53,7 +53,7 @@ _NEXT_LOOK = timedelta(seconds=5)
 
 
 @dataclass(frozen=True)
-class Closing:
+class FinalWrites:
     """The writes that end an inspection. They record its findings, and then delete its probes."""
 
     writes: tuple[Write, ...]
@@ -81,7 +81,7 @@ class Inquiry:
         subjects = [child for child in candidates if self._type_of(child) in true_types]
         return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
-    def begun(self, new_id: str, seen: Seen) -> InspectionState:
+    def start_if_due(self, new_id: str, seen: Seen) -> InspectionState:
         """Starts an inspection with the id `new_id` if one is due, and returns the resulting state.
 
         A pending inspection is dropped if the order is paused or has nothing to check.
@@ -99,13 +99,13 @@ class Inquiry:
     def reply(self, state: InspectionState, seen: Seen) -> Reply:
         return probes.decide_reply(state.id, self.subjects(seen), self.children, seen)
 
-    def closing(self, reply: Reply, seen: Seen) -> Closing:
+    def final_writes(self, reply: Reply, seen: Seen) -> FinalWrites:
         writes: list[Write] = []
         for child in self.subjects(seen):
             if child.metadata.uid in reply.findings:
-                writes += record.recording(child, reply.findings[child.metadata.uid])
+                writes += record.store_finding(child, reply.findings[child.metadata.uid])
         writes += probes.discard_all(probes.own_probes(self.children, seen), seen, failing=bool(reply.failure))
-        return Closing(tuple(writes))
+        return FinalWrites(tuple(writes))
 
     def verdicts(self, state: InspectionState, seen: Seen) -> tuple[Verdict, ...]:
         """Returns the verdicts of the steps, changed to report the findings and the state of the inspection."""

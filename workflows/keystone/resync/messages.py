@@ -40,9 +40,9 @@ def describe(
     sentences = []
     for child, finding in findings:
         if not finding.missing:
-            sentences.append(_changed(child, finding, region))
+            sentences.append(_describe_changed(child, finding, region))
         elif not _went_with_another(child, gone, account_is_gone=account_is_gone):
-            sentences.append(_missing(inputs, child, by_name, project_is_gone=project_is_gone))
+            sentences.append(_describe_missing(inputs, child, by_name, project_is_gone=project_is_gone))
     changed = {child.kind for child, finding in findings if finding.changed}
     if order.kind == kinds.KEYSTONE_PROJECT.kind and changed:
         sentences.append(projects.ACCEPT_RENAME if kinds.KORC_PROJECT in changed else projects.ACCEPT_DOMAIN_RENAME)
@@ -65,10 +65,10 @@ def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -
     return any(value in gone for field, value in declared.items() if field.endswith("Ref"))
 
 
-def _missing(inputs: StepInput, child: Child, by_name: Mapping[str, Child], *, project_is_gone: bool) -> str:
+def _describe_missing(inputs: StepInput, child: Child, by_name: Mapping[str, Child], *, project_is_gone: bool) -> str:
     """Describes a resource that was deleted in Keystone, and how to get it back."""
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
-        return _withdrawn(child, by_name)
+        return _describe_unassigned(child, by_name)
     deleted = f"{_named(child)} was deleted in Keystone."
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return (
@@ -91,7 +91,7 @@ def _missing(inputs: StepInput, child: Child, by_name: Mapping[str, Child], *, p
     return f"{deleted} {_ORDER_AGAIN}"
 
 
-def _withdrawn(child: Child, by_name: Mapping[str, Child]) -> str:
+def _describe_unassigned(child: Child, by_name: Mapping[str, Child]) -> str:
     ids = child.status.resource
     declared = child.spec["resource"]
     role = by_name.get(declared["roleRef"])
@@ -107,7 +107,7 @@ def _withdrawn(child: Child, by_name: Mapping[str, Child]) -> str:
     return f"{text} {_LOST_WITH}"  # user and project belong to other orders, so they were not inspected
 
 
-def _changed(child: Child, finding: RecordedFinding, region: str) -> str:
+def _describe_changed(child: Child, finding: RecordedFinding, region: str) -> str:
     """Describes a resource that was disabled or changed in Keystone, with the command that undoes it."""
     changes = []
     options = []

@@ -98,7 +98,7 @@ def decide_reply(inspection_id: str, subjects: Sequence[Child], children: Manife
     imports = [_import(child, stamp, children) for child in subjects]
     if unanswered := _until_reported(imports, children, seen):
         return unanswered
-    probes = _existing(imports, seen)
+    probes = _live_objects(imports, seen)
     empty = [body for body, probe in zip(imports, probes, strict=True) if korc.read_probe(probe) is korc.Probe.ABSENT]
     if empty and (unproved := _until_gone(empty, before, _proof("after", stamp, children), children, seen)):
         return unproved
@@ -112,7 +112,7 @@ def _until_gone(empty: Sequence[Body], before: Body, after: Body, children: Mani
     """
     if unproved := _until_proved(after, children, seen):
         return unproved
-    (first,) = _existing([before], seen)
+    (first,) = _live_objects([before], seen)
     match lookup.look_up(lookup.Lookup(probes=empty, proof=after, marks=children.marks, message=""), seen):
         case lookup.Gone(second) if korc.age(first, seen.now) - korc.age(second, seen.now) <= _BETWEEN_PROOFS:
             return None
@@ -142,7 +142,7 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> 
     """Creates the imports and waits for them. Returns None once each has found its resource, or has found nothing."""
     if absent := [body for body in bodies if seen.of(body) is None]:
         return Reply(writes=tuple(write(Act.CREATE, body) for body in absent), linger=True)
-    probes = _existing(bodies, seen)
+    probes = _live_objects(bodies, seen)
     for probe in probes:
         meta = probe.metadata
         if not children.marks.own(meta):
@@ -164,7 +164,7 @@ def _has_result(probe: Child, seen: Seen) -> bool:
     return korc.read_probe(probe) is not korc.Probe.PENDING
 
 
-def _existing(bodies: Sequence[Body], seen: Seen) -> list[Child]:
+def _live_objects(bodies: Sequence[Body], seen: Seen) -> list[Child]:
     return [live for body in bodies if (live := seen.of(body))]
 
 
@@ -181,7 +181,7 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
             # Keystone may still have the previous values, so neither a difference nor a match proves anything.
             failure = f"K-ORC has yet to update the {child.kind.kind.lower()} {child.status.id}: {korc.quoted(child)}"
         elif korc.up_to_date(probe) or not record.is_compared(child):
-            findings[child.metadata.uid] = record.compared(child, probe, region, seen.now)
+            findings[child.metadata.uid] = record.compare(child, probe, region, seen.now)
         else:
             failure = (
                 f"The {child.kind.kind.lower()} {probe.status.id} exists, but K-ORC cannot report more of it. The usual"

@@ -76,7 +76,7 @@ def finding_of(child: Child) -> RecordedFinding | None:
         return None
 
 
-def recording(child: Child, finding: RecordedFinding | None) -> tuple[Write, ...]:
+def store_finding(child: Child, finding: RecordedFinding | None) -> tuple[Write, ...]:
     """Returns the write that records the finding on the child, or that removes the record for None."""
     value = finding.model_dump_json(exclude_defaults=True) if finding else None
     if child.metadata.annotations.get(FINDING) == value:
@@ -85,7 +85,7 @@ def recording(child: Child, finding: RecordedFinding | None) -> tuple[Write, ...
     return (patch(reference_to(child), {"metadata": {"annotations": {FINDING: value}}}, log=log),)
 
 
-def doubting(child: Child) -> tuple[Write, ...]:
+def request_inspection(child: Child) -> tuple[Write, ...]:
     """Returns the write that marks the child `IN_DOUBT`, which triggers an inspection without a resync."""
     return () if has_finding(child) else (annotate(reference_to(child), FINDING, IN_DOUBT),)
 
@@ -108,7 +108,7 @@ def is_compared(child: Child) -> bool:
     return child.kind in _COMPARED
 
 
-def compared(child: Child, probe: Child, region: str, now: datetime) -> RecordedFinding | None:
+def compare(child: Child, probe: Child, region: str, now: datetime) -> RecordedFinding | None:
     """Returns how the resource that the probe has found differs from the child, or None.
 
     `region` is the ControlPlane's.

@@ -1,0 +1,168 @@
+"""Compares a managed child with the resource that its probe has read from Keystone, before the child is written.
+
+K-ORC would undo any manual change (*drift*) at that write, so drift is handled in one of two ways:
+
+- A changed name, type, interface or URL blocks the write until an administrator reverts it.
+- `enabled`, a project's tags, and a project's description that the order does not set are copied to the child.
+
+Each check returns None if the write may proceed, and otherwise the state to report instead.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from workflows.api.child import Child
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import korc, lookup
+from workflows.keystone.manifests import with_enabled
+from workflows.keystone.provision import adoption, probing
+from workflows.keystone.provision.probing import Probed
+from workflows.reconcile.decision import Act, patch, write
+from workflows.reconcile.observed import Body, Seen, mention, reference_to
+
+_COMPARED_FIELDS = ("type", "interface", "url")
+
+
+def check_unchanged(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    """Returns None if the probe shows that the resource has not drifted from the child.
+
+    Otherwise it returns the state to report: FAILED for a renamed user, for example, or WAITING with a write that
+    copies a project's new tags to the child.
+    """
+    return (
+        _check_import_is_complete(probed, seen)
+        or _check_not_renamed(probed, child, wanted, seen)
+        or _check_fields(probed, child, wanted, seen)
+        or _copy_to_child(probed, child, wanted, seen)
+    )
+
+
+def check_import_is_recent(probed: Probed, seen: Seen) -> ChildState | None:
+    """Repeats an import whose result is too old to permit a write."""
+    probe = probed.live_probe(seen)
+    imported_at = korc.reported_at(probe) or seen.now
+    if probing.is_stale(probe, seen) or seen.now - imported_at > lookup.TRUST:
+        return _read_again(probed)
+    return None
+
+
+def apply_manifest(probed: Probed, child: Child, wanted: Body) -> ChildState:
+    """Returns the waiting state whose write applies this manifest to the child."""
+    message = f"{mention(wanted)} has yet to be brought up to date."
+    update = write(Act.APPLY, wanted, exact=probed.exact)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(update,), child=child)
+
+
+def with_probe_refresh(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
+    """Adds the deletion of a stale probe to a state without writes, so that a repair in Keystone is noticed."""
+    return replace(state, writes=probing.repeat_if_stale(probed.probe, probed.live_probe(seen), seen))
+
+
+def _check_import_is_complete(probed: Probed, seen: Seen) -> ChildState | None:
+    """Waits for the resource's fields. K-ORC reports an import in two requests, and the first has only the id."""
+    probe = probed.live_probe(seen)
+    if korc.up_to_date(probe):
+        return None
+    return with_probe_refresh(probed, seen, _report_partial_import(probed, probe, seen))
+
+
+def _check_not_renamed(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    probe = probed.live_probe(seen)
+    if name := adoption.renamed_to(child, wanted, probe):
+        return with_probe_refresh(probed, seen, _report_rename(probed, probe, name))
+    return None
+
+
+def _check_fields(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    probe = probed.live_probe(seen)
+    field = _drifted_field(child, wanted, probe)
+    if not field:
+        return None
+    if _predates_last_write(probe, child):
+        return _read_again(probed)  # the probe may have read the value before the order's own last write
+    return with_probe_refresh(probed, seen, _report_changed_field(probed, probe, field))
+
+
+def _copy_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
+    """Copies `enabled`, and a project's tags and description, from Keystone to the child. Returns None if they agree.
+
+    Otherwise the next write would make K-ORC undo an administrator's change. For the same reason, one write has all.
+    """
+    probe = probed.live_probe(seen)
+    change = adoption.changed_by_hand(child, probe)
+    if "description" in probed.child["spec"]["resource"]:
+        change.pop("description", None)  # a description in the order takes precedence
+
+    enabled = probe.status.resource.get("enabled") is True
+    differs = enabled == adoption.declares_disabled(child)
+    if differs and enabled and not korc.idle(child):
+        differs = False  # a person has disabled the child, and K-ORC has yet to send that
+    if differs and enabled and _predates_last_write(probe, child):
+        return _read_again(probed)  # K-ORC may have disabled the resource since
+    if not differs and not change:
+        return None
+    if outdated := check_import_is_recent(probed, seen):
+        return outdated
+    if not change:
+        return apply_manifest(probed, child, with_enabled(wanted, enabled=enabled))
+
+    if differs:
+        change["enabled"] = enabled
+    copy = patch(reference_to(child), {"spec": {"resource": change}})
+    message = f"{mention(wanted)} has yet to get the tags and the description that the project has in Keystone."
+    return ChildState(phase=Phase.WAITING, message=message, writes=(copy,), child=child)
+
+
+def _drifted_field(child: Child, wanted: Body, probe: Child) -> str:
+    """Returns the name of a manually changed field, such as `url`, or "". Its value matches neither manifest."""
+    if not korc.up_to_date(child):
+        return ""  # Keystone may still have a value of an earlier spec
+    for field in _COMPARED_FIELDS:
+        own_values = (child.spec["resource"].get(field), wanted["spec"]["resource"].get(field))
+        if field in probe.status.resource and probe.status.resource[field] not in own_values:
+            return field
+    return ""
+
+
+def _predates_last_write(probe: Child, child: Child) -> bool:
+    created_at = probe.metadata.creation_timestamp
+    written_at = korc.reported_at(child)
+    return created_at is not None and written_at is not None and created_at <= written_at
+
+
+def _report_partial_import(probed: Probed, probe: Child, seen: Seen) -> ChildState:
+    """Returns the state while the probe has reported the resource's id but not its fields: WAITING, and later FAILED.
+
+    The fields never come if they do not fit K-ORC's CRD, as with a description of more than 255 characters.
+    """
+    if korc.age(probe, seen.now) < korc.RESPONSE_TIME or korc.is_retrying(probe):
+        message = f"{probed.wording.subject} is being read from Keystone: {korc.latest_message(probe)}"
+        return ChildState(phase=Phase.WAITING, message=message, child=probe)
+    message = (
+        f"{probed.wording.subject} ({probe.status.id}) is not written, because K-ORC cannot report whether it is"
+        " enabled. The usual cause is a description that is too long for K-ORC. The order goes on once an administrator"
+        " has shortened it in Keystone to 255 characters."
+    )
+    return ChildState(phase=Phase.FAILED, message=message)
+
+
+def _report_rename(probed: Probed, probe: Child, name: str) -> ChildState:
+    message = (
+        f"{probed.wording.subject} ({probe.status.id}) was renamed to {name!r} in Keystone. It is not written,"
+        " because K-ORC would undo that. The order goes on once it has its name again."
+    )
+    return ChildState(phase=Phase.FAILED, message=f"{message} {probed.wording.if_renamed}".strip())
+
+
+def _report_changed_field(probed: Probed, probe: Child, field: str) -> ChildState:
+    message = (
+        f"{probed.wording.subject} ({probe.status.id}) was given the {field} {probe.status.resource[field]!r} in"
+        " Keystone. It is not written, because K-ORC would undo that. The order goes on once the change is taken back."
+    )
+    return ChildState(phase=Phase.FAILED, message=message)
+
+
+def _read_again(probed: Probed) -> ChildState:
+    message = f"{probed.wording.subject} is read from Keystone again."
+    return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))
