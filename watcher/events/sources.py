@@ -25,11 +25,11 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
     kinds.VAULT_DYNAMIC_SECRET: (changes.ready_child, changes.not_deleted),
     kinds.SECRET: (changes.secret, changes.not_deleted),
 }
-"""The fields that count as a change, and the predicate for a healthy child, of kinds that differ from the default."""
+"""Overrides by kind of child: a function that returns the fields that count as a change, and a health check."""
 
 
 def sources_of(registry: Registry) -> tuple[EventSource, ...]:
-    """Returns one source for each watched kind: orders, planes, the objects that planes name, and children."""
+    """Returns one source for each watched kind: orders, ControlPlanes, their dependencies, and children."""
     return (
         *(_orders(registry, kind) for kind in registry),
         EventSource(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
@@ -38,7 +38,7 @@ def sources_of(registry: Registry) -> tuple[EventSource, ...]:
                 store,
                 changes.spec_only,
                 looked_up=mapping.by_store(store),
-                awaited_by=mapping.awaiting_store,
+                awaited_by=mapping.by_awaited_store,
                 kept=lambda _: True,
             )
             for store in kinds.STORE_KINDS.values()
@@ -97,14 +97,14 @@ def _children(registry: Registry, resource: Kind) -> EventSource:
         irrelevant_when_ready=healthy,
     )
     if resource is kinds.KORC_SERVICE:
-        return replace(source, awaited_by=mapping.citing_deleted)
+        return replace(source, awaited_by=mapping.by_deleted_id)
     if resource is not kinds.SECRET:
         return source
     by_name = mapping.by_secret_name([kind.name for kind in registry if kind.delivers])
     return replace(
         source,
         looked_up=by_name,
-        awaited_by=mapping.awaiting_certificate,
+        awaited_by=mapping.by_awaited_certificate,
         kept=mapping.has_consumer_name,
     )
 
@@ -114,7 +114,7 @@ def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapper]:
 
     Every child is mapped by its labels. A child in the order's own namespace is also mapped by its owner reference.
     """
-    # On a target cluster tenants can write any label, so labels count there only beside Keystone.
+    # Tenants can write any label on a target cluster, so labels are trusted there only in Keystone's namespace.
     labels = mapping.by_labels(kind.resource, at_home=not kind.on_targets)
     yield labels if children.beside is Beside.KEYSTONE else mapping.on_management(labels)
     if children.beside is Beside.ORDER:
