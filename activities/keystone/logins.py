@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass, replace
 
-from activities.delivery.backup import Values, text_of
+from activities.delivery.backup import Values, read_value, text_of
 from activities.step.context import StepContext
 from workflows.api.kinds import SECRET
 from workflows.api.secret import LoginSecretSpec
+from workflows.children.manifests import Manifests
 from workflows.delivery.secret import delivered_name
 from workflows.logins import formats, legacy
 from workflows.logins.clouds import CACERT, DOCUMENT, Cloud
@@ -28,6 +30,15 @@ class Consumer:
     def additional(self, login: Values) -> Values:
         """Returns the keys that the Secret has beside the login, such as other formats of it."""
         return formats.additional(self.cloud, login, self.block, self.authority)
+
+
+async def read_secret(ctx: StepContext, children: Manifests, suffix: str, key: str) -> str:
+    """Reads a password or an application credential's secret from a child Secret, as `read_value` does.
+
+    A `clouds.yaml` also needs Keystone's CA, so that is fetched concurrently, and `authority_of` then sends no request.
+    """
+    secret, _ = await asyncio.gather(read_value(ctx, children, suffix, key), authority_of(ctx))
+    return secret
 
 
 async def consumer_of(ctx: StepContext, block: LoginSecretSpec | None, secret: str, source_namespace: str) -> Consumer:
@@ -55,11 +66,11 @@ async def authority_of(ctx: StepContext) -> str | None:
     plane = ctx.plane
     _, bundle = plane.keystone_bundle
     if bundle.name:
-        secret = await ctx.management.get(SECRET, plane.namespace, bundle.name)
+        secret = await ctx.read_once(ctx.management, SECRET, plane.namespace, bundle.name)
         return text_of(secret, bundle.key or "ca.crt") or None
     if plane.keystone_id:
         return ""  # the probed login has no CA
-    secret = await ctx.management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
+    secret = await ctx.read_once(ctx.management, SECRET, plane.namespace, plane.cred_ref["secretName"])
     return None if secret is None else text_of(secret, CACERT)
 
 

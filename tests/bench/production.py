@@ -42,5 +42,6 @@ async def conditions(instance: str) -> AsyncIterator[None]:
 
 
 def _listening_as_in(moved, part):
+    """Makes the stack start this server with the ports of `moved`."""
     process = part.process
-    return mock.patch.object(part, "process", lambda _stack: process(moved))
+    return mock.patch.object(part, "process", side_effect=lambda _stack: process(moved))
