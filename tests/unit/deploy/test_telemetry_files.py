@@ -32,7 +32,7 @@ def test_every_alert_has_a_severity_a_description_and_a_runbook_link() -> None:
 def test_every_runbook_entry_has_its_three_sections() -> None:
     for entry in re.split(r"^## (?=\w+$)", RUNBOOK.read_text(), flags=re.MULTILINE)[1:]:
         parts: list[str] = re.findall(r"^\*\*(\w+):\*\*", entry, re.MULTILINE)
-        assert parts == ["Means", "Look", "Helps"], entry
+        assert parts == ["Impact", "Diagnosis", "Fix"], entry
 
 
 def test_every_metric_used_by_an_alert_or_the_dashboard_is_documented() -> None:
