@@ -1,4 +1,4 @@
-"""The tests that are expected to fail agree with docs/limits.md. Marks are read from the source."""
+"""The tests that are expected to fail agree with the manual's known issues. Marks are read from the source."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from typing import NamedTuple
 from tests import ROOT
 from tests.support.pages import rows
 from tests.support.stories import left_out
+
+PAGES = ("limits.md", "how-to/take-access-away.md", "how-to/restore.md")
 
 
 class Expected(NamedTuple):
@@ -37,9 +39,12 @@ def expected_failures() -> list[Expected]:
 
 
 def cases() -> list[str]:
-    """The first cell of each row of the section's tables."""
-    section = (ROOT / "docs" / "limits.md").read_text().partition("## Cases that end badly\n")[2].partition("\n## ")[0]
-    return [row[0] for row in rows(section) if row[0] not in ("case", "---")]
+    """Returns the first cell of each table row in the "Known issues" sections."""
+    found = []
+    for page in PAGES:
+        section = (ROOT / "docs" / page).read_text().partition("\n## Known issues\n")[2].partition("\n## ")[0]
+        found += [row[0] for row in rows(section) if row[0] not in ("Case", "---")]
+    return found
 
 
 def test_every_expected_failure_is_strict() -> None:
@@ -49,7 +54,7 @@ def test_every_expected_failure_is_strict() -> None:
     assert lenient == []
 
 
-def test_reasons_of_the_expected_failures_are_the_cases_on_the_page_of_limits() -> None:
+def test_reasons_of_the_expected_failures_are_the_documented_known_issues() -> None:
     reasons = {getattr(each.options.get("reason"), "value", each.test) for each in expected_failures()}
     assert sorted(reasons) == sorted(cases())
 

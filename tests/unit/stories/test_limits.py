@@ -1,7 +1,8 @@
 """The known limits: each test states what should hold, and is expected to fail.
 
-The mark's reason is the first cell of the limit's row in docs/limits.md. `tests/support/stories/left_out.py` keeps the
-cases out of the random stories. Once a case is fixed, delete its row and its entry, and move its lines to `KNOWN`.
+The mark's reason is the first cell of a row under "Known issues" in docs/limits.md, or on a page that it links there.
+`tests/support/stories/left_out.py` keeps the cases out of the random stories.
+Once a case is fixed, delete its row and its entry, and move its lines to `KNOWN`.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from tests.support.stories.vhosts import Vhosts
 pytestmark = pytest.mark.prove
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A gateway begins to answer 404 in the middle of a deletion")
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A gateway starts returning 404 in the middle of a deletion")
 def test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletion() -> None:
     lines = """
         the order 'one' is placed; a minute passes
@@ -33,7 +34,7 @@ def test_user_ends_although_a_gateway_answers_404_from_the_middle_of_its_deletio
     play_limit(left_out.LATE_404, Services, lines, fails_with="is left: .*imager")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A K-ORC object is deleted by hand while a gateway answers 404")
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A K-ORC object is deleted manually while a gateway returns 404")
 def test_user_ends_although_its_child_is_deleted_by_hand_while_a_gateway_answers_404() -> None:
     lines = """
         the order 'one' is placed; a minute passes
@@ -43,7 +44,7 @@ def test_user_ends_although_its_child_is_deleted_by_hand_while_a_gateway_answers
     play_limit(left_out.DELETED_DURING_404, Services, lines, fails_with="is left: .*imager")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A backup that was made during an order's deletion is restored")
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A restored backup was taken while an order was being deleted")
 def test_children_that_are_restored_without_their_order_are_removed() -> None:
     lines = """
         the order 'one' is placed; a minute passes
@@ -55,7 +56,7 @@ def test_children_that_are_restored_without_their_order_are_removed() -> None:
 
 
 @pytest.mark.xfail(
-    strict=True, raises=Limit, reason="An endpoint is added by hand to a service in the seconds before its deletion"
+    strict=True, raises=Limit, reason="An endpoint is manually added to a service seconds before the service is deleted"
 )
 def test_foreign_endpoint_that_is_added_after_the_last_search_stays() -> None:
     lines = """
@@ -74,7 +75,7 @@ def test_foreign_endpoint_that_is_added_after_the_last_search_stays() -> None:
 @pytest.mark.xfail(
     strict=True,
     raises=Limit,
-    reason="K-ORC 3 creates a user or service again, after a deletion by hand or a gateway's 404",
+    reason="K-ORC 3 recreates a user or service after a manual deletion or a 404 from a gateway",
 )
 def test_user_that_korc_3_has_made_again_ends_with_its_order() -> None:
     lines = """
@@ -88,7 +89,7 @@ def test_user_that_korc_3_has_made_again_ends_with_its_order() -> None:
 @pytest.mark.xfail(
     strict=True,
     raises=Limit,
-    reason="An order's finalizer is removed by hand, and its successor is deleted before it has a finalizer",
+    reason="An order is recreated after its finalizer was removed, and deleted before it gets a new finalizer",
 )
 def test_role_ends_although_the_successor_of_a_stripped_order_is_deleted_before_its_finalizer() -> None:
     lines = """
@@ -98,7 +99,11 @@ def test_role_ends_although_the_successor_of_a_stripped_order_is_deleted_before_
     play_limit(left_out.DELETED_BEFORE_FINALIZER, Groups, lines, fails_with="a role outlives its order")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="The Database object of an order with `Delete` is deleted by hand")
+@pytest.mark.xfail(
+    strict=True,
+    raises=Limit,
+    reason="The Database object of an order with `deletionPolicy: Delete` is deleted manually",
+)
 def test_foreign_schema_stays_although_the_database_of_its_name_is_deleted_by_hand() -> None:
     lines = """
         the order 'one' is placed; a minute passes
@@ -108,7 +113,7 @@ def test_foreign_schema_stays_although_the_database_of_its_name_is_deleted_by_ha
     play_limit(left_out.DROPPED_BY_NAME, Databases, lines, fails_with="drops schema 'invoices', made by somebody")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="An ordered schema is replaced by hand with another of its name")
+@pytest.mark.xfail(strict=True, raises=Limit, reason="An ordered schema is manually replaced by one with the same name")
 def test_order_does_not_open_a_schema_that_has_replaced_its_own() -> None:
     lines = """
         the order 'one' is placed; a minute passes
@@ -119,7 +124,9 @@ def test_order_does_not_open_a_schema_that_has_replaced_its_own() -> None:
 
 
 @pytest.mark.xfail(
-    strict=True, raises=Limit, reason="A broker user is made by hand with the name that a vhost's User is about to get"
+    strict=True,
+    raises=Limit,
+    reason="A RabbitMQ user is manually created with the name that a vhost's next user is about to get",
 )
 def test_foreign_broker_user_with_the_name_of_an_undeclared_child_stays() -> None:
     lines = """
@@ -131,7 +138,7 @@ def test_foreign_broker_user_with_the_name_of_an_undeclared_child_stays() -> Non
     play_limit(left_out.USER_OVERWRITTEN, Vhosts, lines, fails_with="a foreign user was changed")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A user is disabled in Keystone in the seconds of a rotation")
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A user is disabled in Keystone during a password rotation")
 def test_user_that_is_disabled_in_the_middle_of_a_rotation_stays_disabled() -> None:
     lines = """
         the user gets a new generation; 10 s pass
@@ -141,14 +148,14 @@ def test_user_that_is_disabled_in_the_middle_of_a_rotation_stays_disabled() -> N
     play_limit(left_out.DISABLED_DURING_WRITE, Tenants, lines, fails_with="disabled is enabled again")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A resource is disabled, changed or deleted by hand in Keystone")
+@pytest.mark.xfail(strict=True, raises=Limit, reason="A resource is manually disabled, changed or deleted in Keystone")
 def test_order_whose_user_is_disabled_is_not_ready_even_without_a_resync() -> None:
     lines = "the administrator disables the user"
     play_limit(left_out.UNNOTICED_CHANGE, Tenants, lines, fails_with="is Ready, and its credential is refused")
 
 
 @pytest.mark.xfail(
-    strict=True, raises=Limit, reason="A backup from before an application credential's rotation is restored"
+    strict=True, raises=Limit, reason="A restored backup predates the rotation of an application credential"
 )
 def test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order() -> None:
     lines = """
@@ -159,14 +166,16 @@ def test_credential_that_is_younger_than_the_restored_backup_ends_with_its_order
     play_limit(left_out.LATER_CREDENTIAL, Tenants, lines, fails_with="outlives its order")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="An order's finalizer is removed by hand")
+@pytest.mark.xfail(strict=True, raises=Limit, reason="An order's finalizer is removed manually")
 def test_role_ends_with_an_order_whose_finalizer_is_removed_by_hand() -> None:
     lines = "the role is replaced by force with reader"
     play_limit(left_out.FINALIZER_REMOVED, Tenants, lines, fails_with="has the roles {'member'}")
 
 
 @pytest.mark.xfail(
-    strict=True, raises=Limit, reason="A revocation is undone, and the plane's admin has a restricted credential"
+    strict=True,
+    raises=Limit,
+    reason="A revocation is undone while the ControlPlane uses a restricted application credential",
 )
 def test_revoked_credential_stays_dead_although_the_admin_could_not_delete_it() -> None:
     lines = """
@@ -188,7 +197,11 @@ def test_undo_enables_a_user_whose_state_korc_has_reported_late() -> None:
     play_limit(left_out.STATE_NOT_REPORTED, Services, lines, fails_with="User .* stays disabled")
 
 
-@pytest.mark.xfail(strict=True, raises=Limit, reason="A gateway's 404 interrupts a revocation by a restricted admin")
+@pytest.mark.xfail(
+    strict=True,
+    raises=Limit,
+    reason="A 404 from a gateway interrupts a revocation that uses a restricted admin credential",
+)
 def test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404() -> None:
     lines = """
         the namespace is revoked; 10 s pass
@@ -217,7 +230,9 @@ def test_undo_enables_a_user_that_was_restored_from_before_the_revocation() -> N
 
 
 @pytest.mark.xfail(
-    strict=True, raises=Limit, reason="A revocation is undone, and the younger of two duplicate orders had the role"
+    strict=True,
+    raises=Limit,
+    reason="A revocation is undone, and the newer of two duplicate orders had granted the role",
 )
 @pytest.mark.parametrize("how", ["lost and restored with status", "replaced by force with one for the same group"])
 def test_undo_gives_a_role_back_to_the_younger_of_two_duplicates(how) -> None:
@@ -243,7 +258,9 @@ def test_groups_role_is_granted_although_a_restore_brings_back_its_former_owner(
 
 
 @pytest.mark.xfail(
-    strict=True, raises=Limit, reason="A revocation is undone while a credential holds the deletion of its last role"
+    strict=True,
+    raises=Limit,
+    reason="A revocation is undone while an application credential blocks the deletion of its last role",
 )
 def test_undo_brings_back_a_credential_that_holds_the_deletion_of_its_role() -> None:
     lines = """
