@@ -1,4 +1,4 @@
-"""`python -m docs.generate` writes the tables of fields, rules, settings and commands into the pages.
+"""`python -m docs.generate` writes the tables of fields, rules, settings, commands and Helm values into the pages.
 
 A table stands between the lines `<!-- generated: fields keystoneprojects spec -->` and `<!-- end generated -->`. The
 first line names a function of this module and its arguments. A test fails while a page is out of date.
@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
+from itertools import groupby
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, get_args, get_origin
 
@@ -19,6 +20,7 @@ import click
 import yaml
 from pydantic.fields import FieldInfo
 
+from docs.chart_values import parse_values
 from docs.reason_tables import reasons
 from watcher.settings import WatcherSettings
 from worker.cli.__main__ import main as command_line
@@ -26,11 +28,13 @@ from worker.cli.verbs import COMMON
 from worker.settings import PREFIX, ConnectionSettings, WorkerSettings
 
 DOCS = Path(__file__).parent
-CRDS = DOCS.parent / "deploy" / "crds"
+DEPLOY = DOCS.parent / "deploy"
+CRDS = DEPLOY / "crds"
 PLANES = "upstream/controlplanes"
 Schema = dict[str, Any]
 
 _REGION = re.compile(r"^(<!-- generated: ([^\n]+) -->\n)(?:(?!<!--)[^\n]*\n)*(<!-- end generated -->)?", re.M)
+_CODE_OR_PAGE = re.compile(r"`(?P<code>[^`]+)`|docs/(?P<page>[\w/-]+\.md(?:#[\w-]+)?)")
 _COMMON_FIELDS = {
     "spec": ("controlPlaneRef.*", "secret", "secret.cloudName", "secret.formats", "secret.caFile"),
     "status": ("observedGeneration", "lastHandledResyncAt", "secretName", "secretKeys"),
@@ -156,6 +160,20 @@ def settings(program: str) -> str:
     return _table(("variable", "default", "what it is", "bounds"), rows)
 
 
+def helm_values(chart: str) -> str:
+    """Returns a heading and a table for each top-level key in deploy/<chart>/values.yaml."""
+    values = parse_values((DEPLOY / chart / "values.yaml").read_text())
+    sections = []
+    for key, group in groupby(values, lambda value: value.path.partition(".")[0]):
+        rows = [
+            (_code(value.path), _code(value.default) if value.default else "", _comment(value.description))
+            for value in group
+            if value.default or value.description
+        ]
+        sections.append(f"### {key}\n\n{_table(('Value', 'Default', 'Description'), rows)}")
+    return "\n".join(sections)
+
+
 def regenerated(page: str) -> str:
     """Returns the text of a page with current tables."""
     tables: dict[str, Callable[..., str]] = {
@@ -167,6 +185,7 @@ def regenerated(page: str) -> str:
         "settings": settings,
         "commands": commands,
         "reasons": reasons,
+        "helm_values": helm_values,
     }
 
     def fill(region: re.Match[str]) -> str:
@@ -362,8 +381,23 @@ def _sentence(text: str) -> str:
 
 
 def _text(text: str) -> str:
-    """Escapes plain text for Markdown."""
-    return re.sub(r"([\\`*_\[\]<>|$])", r"\\\1", " ".join(text.split()))
+    """Formats plain text as one line of Markdown."""
+    return _escape(" ".join(text.split()))
+
+
+def _escape(text: str) -> str:
+    return re.sub(r"([\\`*_\[\]<>|$])", r"\\\1", text)
+
+
+def _comment(text: str) -> str:
+    """Formats a YAML comment as Markdown, keeping its inline code and linking the pages that it mentions."""
+    markdown = ""
+    position = 0
+    for match in _CODE_OR_PAGE.finditer(text):
+        markdown += _escape(text[position : match.start()])
+        markdown += _code(match["code"]) if match["code"] else f"[{match[0]}]({match['page']})"
+        position = match.end()
+    return markdown + _escape(text[position:])
 
 
 def _code(text: str) -> str:
