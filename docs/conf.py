@@ -15,6 +15,7 @@ html_js_files = ["site.js"]
 html_show_sphinx = False
 html_copy_source = False
 exclude_patterns = ["README.md"]
+myst_enable_extensions = ["alert"]  # renders GitHub's `> [!WARNING]` as an admonition
 myst_heading_anchors = 4
 nitpicky = True
 smartquotes_action = "q"  # dashes stay as they are, because they belong to options
