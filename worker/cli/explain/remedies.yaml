@@ -170,13 +170,15 @@
             Undo the change in Keystone that the message names, correct the plane's entry, or remove the cause that
             K-ORC quotes, and run `c5c3-orders resync {order}`. If the project was deleted, the tenant has to replace
             the order: delete it and create it again. Choose between two projects by a command in the message.
-        ProjectError: &error
+        ProjectError:
           meaning: >-
-            A request to Kubernetes has failed, a name cannot be used, or another object has the name of one of the
-            order's children.
+            `existing` was changed after the order got its project, or the ControlPlane now allows a different project
+            ID. Otherwise, a request to Kubernetes has failed, a name cannot be used, or another object has the name of
+            one of the order's children.
           who: platform
           help: >-
-            Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. A failed request is retried automatically.
+            If the message mentions `existing` or a project ID, revert that edit or follow the message. Otherwise, run
+            `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. A failed request is retried automatically.
             If the message names an object that this order did not create, have the tenant order under another name.
             Deleting that object would also delete the resource that it manages.
         ReferencedByRoleAssignments: &referenced-by-role-assignments
@@ -242,7 +244,15 @@
             Undo the change in Keystone that the message names, or remove the cause that K-ORC quotes, and run
             `c5c3-orders resync {order}`. For an expired password, the message has the commands. If the user was
             deleted, the tenant deletes the order and creates it again.
-        ServiceAccountError: *error
+        ServiceAccountError: &error
+          meaning: >-
+            A request to Kubernetes has failed, a name cannot be used, or another object has the name of one of the
+            order's children.
+          who: platform
+          help: >-
+            Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. A failed request is retried automatically.
+            If the message names an object that this order did not create, have the tenant order under another name.
+            Deleting that object would also delete the resource that it manages.
         ReferencedByRoleAssignments: *referenced-by-role-assignments
         ReferencedByApplicationCredentials: *referenced-by-application-credentials
     - conditions: [DeliveryReady]
@@ -985,11 +995,13 @@
             users and projects, and then the object that the message names.
           in_message: true
         KeystoneMismatch:
-          meaning: The login leads to another Keystone than the one that has the orders' resources.
+          meaning: The ControlPlane points to a different Keystone than the one that has the orders' resources.
           who: platform
           help: >-
-            Change the plane's `authURL` and Secret back. If the new Keystone has the former one's data, confirm that
-            with the command in the message.
+            Revert the ControlPlane's `authURL` and Secret. Accept this Keystone with the command in the message only if
+            it has the orders' resources (for example, only the `admin` role was recreated), or if the previous Keystone
+            is lost. Accepting it neither recreates resources nor revokes credentials in the previous Keystone.
+          see: how-to/planes.md#move-a-controlplane-to-another-keystone
           in_message: true
         DuplicateControlPlane:
           meaning: The namespace has an older plane with a Keystone, and only one such plane in a namespace is served.
