@@ -1,7 +1,7 @@
 """Everything that the random stories leave out, because it is a known limit of the product.
 
 Each entry names a test in tests/unit/stories that plays the case and is expected to fail. Each such test has a row in
-docs/limits.md. An event or an invariant has no other exception: to avoid a fault, fix it or add it here.
+the manual. An event or an invariant has no other exception: to avoid a fault, fix it or add it here.
 """
 
 from __future__ import annotations
