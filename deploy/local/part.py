@@ -40,12 +40,14 @@ class Stack:
     home    shared by all instances: built programs, virtual environments, unpacked Debian packages
     folder  this instance's data, keys, kubeconfigs and logs; deleting it forgets the instance
     ports   name -> port on 127.0.0.1, stable for the life of the folder
+    backup  False starts worker and watcher without the backup to OpenBao; the instance does not remember it
     """
 
     instance: str
     home: Path
     folder: Path
     ports: Mapping[str, int]
+    backup: bool = True
 
     @property
     def is_clustered(self) -> bool:

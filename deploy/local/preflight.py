@@ -127,9 +127,14 @@ def _announcement(base: Path, missing: Missing) -> str:
         lines.append(f"  from {source + ':':14}{', '.join(names)}")
     if missing.builds:
         lines.append(f"  built with Go:     {', '.join(missing.builds)}")
-    minutes = 1 + round(missing.packages * programs.USUAL_PACE / 60)
+    fast = max(1, round(missing.packages * programs.USUAL_PACE / 60))
+    slow = 1 + max(1, round(missing.packages * programs.SLOW_PACE / 60))
     needs = f"{missing.disk / GB:.0f} GB of disk and {MEMORY // GB} GB of memory"
-    lines += ["", f"That takes about {minutes} min on two cores, and up to {needs}."]
+    lines += [
+        "",
+        f"That takes {fast} to {slow} min on two cores, depending on their speed.",
+        f"It needs up to {needs}.",
+    ]
     if "kube-apiserver" in missing.builds and published.is_supported():
         lines.append("With micromamba or conda on the PATH, kube-apiserver is fetched, which halves the time.")
     return "\n".join([*lines, ""])

@@ -128,10 +128,15 @@ def _silent(_part: str, _state: str, _detail: str) -> None:
 
 
 async def up(
-    instance: str = DEFAULT, parts: Iterable[str] | None = None, progress: Progress = _silent, also: Iterable[str] = ()
+    instance: str = DEFAULT,
+    parts: Iterable[str] | None = None,
+    progress: Progress = _silent,
+    also: Iterable[str] = (),
+    *,
+    backup: bool = True,
 ) -> Stack:
     """Starts the parts and returns when the core and `also` are up. `later` waits for the rest."""
-    stack = open_stack(instance)
+    stack = replace(open_stack(instance), backup=backup)
     remember(stack)
     topology.remember(stack)
     if replicated := topology.of_plane(stack):

@@ -16,7 +16,7 @@ from rich.console import Console
 from rich.live import Live
 
 from deploy.local import preflight, processes, stack
-from deploy.local.demo import bus, cleanup, placement, proofs
+from deploy.local.demo import backup, bus, cleanup, placement, proofs
 from deploy.local.demo.orders import (
     ACCOUNT,
     ALL,
@@ -41,6 +41,8 @@ from deploy.local.provide import rabbitmq
 from deploy.local.show import Shown
 
 PATIENCE = 120.0
+FIRST_PARTS = ("worker", "watcher", "external-plane", "standin-roleassignment")
+"""The parts beyond the stack's core that a team's credentials need, if they are not backed up."""
 
 
 async def demonstrate(instance: str, *, once: bool, clustered: bool) -> None:
@@ -52,17 +54,18 @@ async def demonstrate(instance: str, *, once: bool, clustered: bool) -> None:
     with progress.visible():
         await preflight.run(progress, here)
     all_samples = [sample for sample in ALL if sample is not VHOST or has_broker(here.home)]
+    postpones_backup = not has_run_before and backup.is_worth_postponing(here)
     try:
         with progress.visible():
             if has_run_before:
                 await stack.up(instance, ("management", "target"), progress)
                 await wait_for_deleted_namespaces(console, here, all_samples)
-            await stack.up(instance, progress=progress, also=("worker", "watcher"))
+            await stack.up(instance, progress=progress, also=FIRST_PARTS, backup=not postpones_backup)
             progress.note(f"the stack, the worker and the watcher are up after {time.monotonic() - began:.0f} s")
             if has_run_before:
                 await stack.later(instance)  # the reset needs all parts
                 await reset(console, here, all_samples)
-        await _show(console, here, progress)
+        await _show(console, here, progress, postpones_backup=postpones_backup)
         if once:
             await cleanup.take_back(console, here, all_samples)
     except Exception as error:
@@ -86,16 +89,31 @@ async def demonstrate(instance: str, *, once: bool, clustered: bool) -> None:
         console.print(f"\nThe stack does not respond any more. `{_make(here, 'status')}` shows its parts.")
 
 
-async def _show(console: Console, here: Stack, progress: Shown) -> None:
+async def _show(console: Console, here: Stack, progress: Shown, *, postpones_backup: bool) -> None:
     """Places the samples, and uses what each delivers."""
     console.print("\nThree projects: one ordered here, one on the target cluster, one that must be refused.\n")
     await _order(console, here, PROJECTS)
     await proofs.projects(console, here)
+    if postpones_backup:
+        await _show_team(console, here)
+        await _wait_for_other_parts(console, here, progress)
+        console.print("\nRestarting the worker and the watcher to turn on the backup of credentials.")
+        await backup.turn_on(here)
+        console.print("\n  the team's password and application credential are now backed up in OpenBao")
+    else:
+        await _wait_for_other_parts(console, here, progress)
+        await _show_team(console, here)
+    await _show_services(console, here)
+
+
+async def _wait_for_other_parts(console: Console, here: Stack, progress: Shown) -> None:
     if stack.has_later(here.instance):
-        console.print("\nThe parts for passwords, databases and vhosts:\n")
+        console.print("\nThe parts for backups, services, databases and vhosts:\n")
         with progress.visible():
             await stack.later(here.instance)
 
+
+async def _show_team(console: Console, here: Stack) -> None:
     console.print("\nA team's login, from one file: a user, a project, a role and an application credential.\n")
     await _order(console, here, TENANT)
     await proofs.tenant(console, here)
@@ -103,6 +121,8 @@ async def _show(console: Console, here: Stack, progress: Shown) -> None:
     await _order(console, here, (PEOPLE,))
     await proofs.people(console, here)
 
+
+async def _show_services(console: Console, here: Stack) -> None:
     console.print("\nA service: an entry in the catalog, and an account whose password is delivered as a Secret.\n")
     await _order(console, here, (SERVICE,))
     await proofs.service(console, here)

@@ -34,9 +34,12 @@ class Program(Part):
             **self._identity(stack),
             "C5C3_HTTP_ADDRESS": f"127.0.0.1:{stack.ports[self.name]}",
             "C5C3_SERVE_PLANES": ",".join(external_plane.SERVED),
-            "C5C3_PLANES_OPENBAO_URL": openbao.url(stack),
             "PYTHONPATH": str(REPOSITORY),
         }
+        if stack.backup:
+            settings["C5C3_PLANES_OPENBAO_URL"] = openbao.url(stack)
+        else:
+            settings["C5C3_BACKUP"] = "false"
         if collector := external("OTLP"):
             settings["C5C3_OTLP_ENDPOINT"] = collector
         return Process((sys.executable, "-m", self.module), settings, REPOSITORY)

@@ -42,7 +42,9 @@ HELM_KUBERNETES = " ".join(
 )
 # No build begins with less free space. `preflight` checks the space for all of them.
 DISK_WANTED = 1024**3
-USUAL_PACE = 0.15  # seconds per package on two cores
+# Seconds per package on two cores, including downloads and the parts that start meanwhile.
+USUAL_PACE = 0.15
+SLOW_PACE = 0.38
 
 KORC = "github.com/k-orc/openstack-resource-controller/v2"
 EXTERNAL_SECRETS = "github.com/external-secrets/external-secrets"
@@ -126,6 +128,8 @@ PROGRAMS = {
             "tools/leaderelection/leasecandidate.go": "",
         },
     ),
+    "temporal-server": Program("temporal", "go.temporal.io/server/cmd/server", packages=1519),
+    "temporal-sql-tool": Program("temporal", "go.temporal.io/server/cmd/tools/sql", packages=5),
     "cert-manager": Program("operators", "./cert-manager", packages=423),
     "external-secrets": Program(
         "operators",
@@ -144,8 +148,6 @@ PROGRAMS = {
         },
     ),
     "topology-operator": Program("operators", f"{TOPOLOGY}/stack", packages=30),
-    "temporal-server": Program("temporal", "go.temporal.io/server/cmd/server", packages=1519),
-    "temporal-sql-tool": Program("temporal", "go.temporal.io/server/cmd/tools/sql", packages=5),
     "temporal-ui": Program("temporal", "github.com/temporalio/ui-server/v2/cmd/server", packages=50),
     # No part of the stack: a test of our traces sends them to it.
     "collector": Program("collector", "./", packages=556),
@@ -255,9 +257,10 @@ async def _build(home: Path, name: str, queue: _Queue, lock: int) -> None:
     program, target = PROGRAMS[name], path(home, name)
     _check_disk(home, name)
     half = target.with_name(f".{name}.half")
+    earlier_pace = queue.pace
 
     def compiled(packages: int, seconds: float) -> None:
-        queue.pace = (seconds + 100 * USUAL_PACE) / (packages + 100)  # the first packages are a poor sample
+        queue.pace = (seconds + 100 * earlier_pace) / (packages + 100)  # the first packages are a poor sample
         queue.left = max(0, program.packages - packages)
         say(f"building: package {packages} of at most {program.packages}, {queue.forecast(queue.left)}")
 

@@ -1,13 +1,15 @@
 """A first run lists its work, and names a missing requirement before any build."""
 
 import os
+import re
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from deploy.local import preflight
 from deploy.local.part import PartError
-from deploy.local.provide import mariadb, rabbitmq, venvs
+from deploy.local.provide import mariadb, programs, rabbitmq, venvs
 from deploy.local.show import shown
 from tests import run
 from tests.phases import QUICK
@@ -49,6 +51,17 @@ async def test_only_missing_programs_are_listed_and_a_missing_broker_is_named(ma
     assert rabbitmq.SKIPPED in first
     await check()
     assert "PyPI" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("fetched", "measured_minutes"), [(("kube-apiserver", "controllers"), (4, 10)), ((), (9, 11))], ids=["conda", "go"]
+)
+def test_forecast_covers_the_measured_first_builds(
+    tmp_path: Path, fetched: tuple[str, ...], measured_minutes: tuple[int, ...]
+) -> None:
+    missing = preflight.Missing(builds=[name for name in programs.OF_THE_STACK if name not in fetched])
+    ((fast, slow),) = re.findall(r"takes (\d+) to (\d+) min", preflight._announcement(tmp_path, missing))
+    assert all(int(fast) <= minutes <= int(slow) for minutes in measured_minutes)
 
 
 async def test_make_test_names_a_missing_mariadb_before_anything_else_runs(machine, monkeypatch):
