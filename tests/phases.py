@@ -107,8 +107,8 @@ CHECK = (
 QUICK = (
     Phase(
         "unit",
-        ("temporal/replay", "unit/stack", "unit/stories", "unit"),
-        processes=2,
+        ("temporal/replay", "unit/stack", "unit/activities", "unit/workflows", "unit/stories", "unit"),
+        processes=3,  # one more than the cores, because some tests wait for servers and timeouts
         without=("prove",),
         clusters=False,
     ),
