@@ -40,6 +40,8 @@ class Clock(selectors.DefaultSelector):
         return self.seconds
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        if timeout == 0 and len(self.get_map()) == 1:
+            return []  # the loop has work, and no socket except the one that wakes it
         ready = super().select(0)
         if not ready and timeout is None:
             raise RuntimeError("everything waits, and nothing would ever happen")
@@ -69,6 +71,11 @@ class Loop(asyncio.SelectorEventLoop):
         near, far = socket.socketpair()
         await self.connect_accepted_socket(protocol_factory, far)
         return near
+
+    def is_idle(self) -> bool:
+        """True if the calling task is the only one, and no callback, timer or server waits."""
+        has_callbacks = any(not handle.cancelled() for handle in (*self._ready, *self._scheduled))
+        return len(asyncio.all_tasks(self)) == 1 and not has_callbacks and not self._listeners
 
     def run_in_executor(self, executor: Any, func: Any, *args: Any) -> Any:
         future = self.create_future()
@@ -122,11 +129,24 @@ def read_from(clock: Clock) -> Iterator[None]:
     class Datetime(datetime.datetime):
         @classmethod
         def now(cls, tz: datetime.tzinfo | None = None) -> Any:
-            return (_BEGIN + datetime.timedelta(seconds=clock.seconds)).astimezone(tz)
+            return _date(clock.seconds).astimezone(tz)
 
-    with contextlib.ExitStack() as patches:
-        patches.enter_context(mock.patch.object(time, "monotonic", clock.time))
-        for name, module in list(sys.modules.items()):
-            if name.startswith(_READERS) and vars(module).get("datetime") is datetime.datetime:
-                patches.enter_context(mock.patch.object(module, "datetime", Datetime))
-        yield
+    readers = [names for names in _globals_of_readers(tuple(sys.modules)) if names.get("datetime") is datetime.datetime]
+    for names in readers:
+        names["datetime"] = Datetime
+    try:
+        with mock.patch.object(time, "monotonic", clock.time):
+            yield
+    finally:
+        for names in readers:
+            names["datetime"] = datetime.datetime
+
+
+@functools.lru_cache(maxsize=1)
+def _globals_of_readers(modules: tuple[str, ...]) -> list[dict[str, Any]]:
+    return [vars(sys.modules[name]) for name in modules if name.startswith(_READERS)]
+
+
+@functools.lru_cache(maxsize=1)
+def _date(seconds: float) -> datetime.datetime:
+    return _BEGIN + datetime.timedelta(seconds=seconds)

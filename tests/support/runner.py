@@ -35,3 +35,11 @@ class Runner(StepRunner):
         registry = with_planes([planes]) if planes else REGISTRY
         super().__init__(clusters, openbao or OpenBao(), registry, FUNCTIONS, Options(**options))
         vars(self).update(self.activities)
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Omits the activities. They are closures over this runner, so a copy defines its own."""
+        return {name: value for name, value in vars(self).items() if name not in ("activities", *self.activities)}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        super().__init__(state["clusters"], state["openbao"], state["registry"], FUNCTIONS, state["options"])
+        vars(self).update(state | self.activities)

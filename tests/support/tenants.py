@@ -11,6 +11,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from typing import Any
 
 from activities.clients.errors import ClusterError, NotServed
@@ -59,6 +60,7 @@ _STEMS = {
 }
 
 
+@cache
 def prefix(ref: OrderRef) -> str:
     if ref.kind == SERVICE:
         return REGISTRY[SERVICE].marks(ref, "").prefix

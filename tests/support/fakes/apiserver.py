@@ -11,9 +11,10 @@ import re
 import time
 import uuid
 from bisect import bisect_right
-from collections.abc import AsyncGenerator, Iterator, Mapping
+from collections import defaultdict
+from collections.abc import AsyncGenerator, Mapping
 from datetime import UTC, datetime
-from functools import reduce
+from functools import lru_cache, reduce
 from operator import itemgetter
 from typing import Any, cast
 
@@ -51,7 +52,8 @@ class FakeApiServer(Cluster):
         super().__init__(name, cast(Transport, None))
         self.objects: dict[Place, Object] = {}
         self._owned: dict[Place, dict[tuple[str, str], set[Path]]] = {}
-        self._events: list[tuple[int, str, Place, Object]] = []
+        self._events: defaultdict[str, list[tuple[int, str, Place, Object]]] = defaultdict(list)
+        self._kind_moved: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
         self.version = 100
         self.lacks: set[Kind] = {KORC_REGION}
         self._deleted_namespaces: set[str] = set()
@@ -79,12 +81,12 @@ class FakeApiServer(Cluster):
         query, body = query or {}, body or {}
         manager = query.get("fieldManager", "somebody")
         if name is None and method in ("GET", "DELETE"):
-            found = [place for place, _ in self._select(kind, namespace, query)]
+            found = self._select(kind, namespace, query)
             if method == "GET":
                 partial = "PartialObjectMetadata" in accept
-                items = [_partial(self.objects[place]) if partial else self.objects[place] for place in found]
+                items = [_partial(live) if partial else live for _, live in found]
                 return {"metadata": {"resourceVersion": str(self.version)}, "items": items}
-            for place in found:
+            for place, _ in found:
                 self._delete(place, {})
             return {"kind": "Status"}
         place = (plural_of(kind), namespace or "", name or _named(body))
@@ -138,11 +140,11 @@ class FakeApiServer(Cluster):
             for _, live in self._select(kind, namespace, query):
                 yield {"type": "ADDED", "object": _partial(live) if metadata_only else live}
         while (left := until - time.monotonic()) > 0:
-            moved = self._moved
-            first = bisect_right(self._events, at, key=itemgetter(0))
-            for version, type_, place, live in self._events[first:]:
+            moved, events = self._kind_moved[plural_of(kind)], self._events[plural_of(kind)]
+            first = bisect_right(events, at, key=itemgetter(0))
+            for version, type_, place, live in events[first:]:
                 at = version
-                if _selected(place, live, kind, namespace, query):
+                if namespace in (None, place[1]) and _selected(live, query):
                     yield {"type": type_, "object": _partial(live) if metadata_only else live}
             try:
                 async with asyncio.timeout(left):
@@ -168,7 +170,12 @@ class FakeApiServer(Cluster):
         return place[1] in self._deleted_namespaces and ("namespaces", "", place[1]) not in self.objects
 
     def _select(self, kind: Kind, namespace: str | None, query: Mapping[str, str]) -> list[tuple[Place, Object]]:
-        return [each for each in self.objects.items() if _selected(*each, kind, namespace, query)]
+        plural = plural_of(kind)
+        return [
+            (place, live)
+            for place, live in self.objects.items()
+            if place[0] == plural and namespace in (None, place[1]) and _selected(live, query)
+        ]
 
     def _create(self, kind: Kind, place: Place, body: Object, manager: tuple[str, str]) -> Object:
         meta = {key: value for key, value in body["metadata"].items() if key not in _IDENTITY and value}
@@ -257,7 +264,9 @@ class FakeApiServer(Cluster):
             raise Conflict(f"writing {'/'.join(place)}", 409, "Conflict", "it is not what was read")
 
     def _tell(self, type_: str, place: Place, live: Object) -> None:
-        self._events.append((int(live["metadata"]["resourceVersion"]), type_, place, live))
+        self._events[place[0]].append((int(live["metadata"]["resourceVersion"]), type_, place, live))
+        if watched := self._kind_moved.pop(place[0], None):
+            watched.set()
         self._moved.set()
         self._moved = asyncio.Event()
 
@@ -313,9 +322,9 @@ def _partial(live: Object) -> Object:
     return {key: live[key] for key in ("apiVersion", "kind", "metadata")}
 
 
-def _selected(place: Place, live: Object, kind: Kind, namespace: str | None, query: Mapping[str, str]) -> bool:
-    if place[0] != plural_of(kind) or (namespace is not None and place[1] != namespace):
-        return False
+def _selected(live: Object, query: Mapping[str, str]) -> bool:
+    if "labelSelector" not in query and "fieldSelector" not in query:
+        return True
     labels = live["metadata"].get("labels") or {}
     for each in filter(None, query.get("labelSelector", "").split(",")):
         key, exact, value = each.partition("=")
@@ -349,15 +358,17 @@ def _leaves(body: Object) -> Leaves:
     meta = {key: value for key, value in (body.get("metadata") or {}).items() if key not in _IDENTITY}
     for key in _KEYED.keys() & meta.keys():
         meta[key] = {_KEYED[key](item): [item] for item in meta[key] or []}
-    return dict(_walk({key: value for key, value in body.items() if key not in ("apiVersion", "kind")} | {"metadata": meta}))  # noqa: E501  # fmt: skip
+    return _walk({key: value for key, value in body.items() if key not in ("apiVersion", "kind")} | {"metadata": meta})
 
 
-def _walk(value: Mapping[str, Any], path: Path = ()) -> Iterator[tuple[Path, Any]]:
+def _walk(value: Mapping[str, Any], path: Path = ()) -> Leaves:
+    leaves: Leaves = {}
     for key, each in value.items():
-        if isinstance(each, Mapping) and each:
-            yield from _walk(each, (*path, key))
+        if type(each) is not str and isinstance(each, Mapping) and each:  # the check for a Mapping is slow
+            leaves |= _walk(each, (*path, key))
         else:
-            yield (*path, key), each
+            leaves[*path, key] = each
+    return leaves
 
 
 def _whole(leaves: Leaves) -> Object:
@@ -376,17 +387,23 @@ def _whole(leaves: Leaves) -> Object:
 
 def _fields(owned: Mapping[tuple[str, str], set[Path]]) -> list[Object]:
     """`metadata.managedFields`."""
-    made = []
-    for (manager, operation), paths in owned.items():
-        fields: Object = {}
-        for path in paths:
-            at = fields
-            for above, key in zip(("", *path), path, strict=False):
-                at = at.setdefault(f'v:"{key}"' if above == "finalizers" else f"f:{key}", {})
-        made.append({"manager": manager, "operation": operation, "fieldsV1": fields})
-    return made
+    return [
+        {"manager": manager, "operation": operation, "fieldsV1": _tree(frozenset(paths))}
+        for (manager, operation), paths in owned.items()
+    ]
+
+
+@lru_cache(maxsize=1024)
+def _tree(paths: frozenset[Path]) -> Object:
+    """The `fieldsV1` of these paths. Stored objects can share it, because they are never mutated."""
+    fields: Object = {}
+    for path in paths:
+        at = fields
+        for above, key in zip(("", *path), path, strict=False):
+            at = at.setdefault(f'v:"{key}"' if above == "finalizers" else f"f:{key}", {})
+    return fields
 
 
 def _paths(fields: Object) -> set[Path]:
     """The fields in one entry of `metadata.managedFields`."""
-    return {tuple(key[2:].strip('"') for key in path) for path, _ in _walk(fields)}
+    return {tuple(key[2:].strip('"') for key in path) for path in _walk(fields)}

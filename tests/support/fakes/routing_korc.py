@@ -5,9 +5,8 @@ from __future__ import annotations
 from base64 import b64decode
 from collections.abc import Mapping
 
-import yaml
-
 from activities.clients.kube.cluster import Object
+from tests.support.clouds import clouds_in
 from tests.support.fakes.keystone import FakeKeystone, Token, TokenRefused, Unreachable
 from tests.support.fakes.korc import FakeKorc, Stop
 
@@ -45,7 +44,7 @@ class RoutingKorc(FakeKorc):
         if "clouds.yaml" not in values:
             return await super()._log_in(live)
 
-        cloud = yaml.load(values["clouds.yaml"], yaml.CSafeLoader)["clouds"].get(ref["cloudName"])
+        cloud = clouds_in(values["clouds.yaml"]).get(ref["cloudName"])
         if cloud is None:
             raise Stop("True", "TransientError", f"no cloud named: {ref['cloudName']}, in the provided config")
         keystone = self.keystone_at(cloud["auth"]["auth_url"])

@@ -21,6 +21,8 @@ from watcher.events.sources import sources_of
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, MARIADB, SECRET
 from workflows.registry import REGISTRY
 
+_PLURALS = {kind.plural for kind in (SECRET, LEASE, MARIADB, *(source.kind for source in sources_of(REGISTRY)))}
+
 Object = dict[str, Any]
 Send = Callable[[str, Object], Awaitable[None]]
 Behaviour = Callable[["Watching"], Awaitable[None]]
@@ -85,8 +87,7 @@ class ScriptedApiServer:
 
     async def route(self, request: web.Request) -> web.StreamResponse:
         parts = request.path.strip("/").split("/")
-        known = {kind.plural for kind in (SECRET, LEASE, MARIADB, *(source.kind for source in sources_of(REGISTRY)))}
-        at = next(n for n, part in enumerate(parts) if part in known)
+        at = next(n for n, part in enumerate(parts) if part in _PLURALS)
         server, name = self.of(parts[at]), "/".join(parts[at + 1 :])
         if request.method == "PATCH":
             await server.say("MODIFIED", await request.json())

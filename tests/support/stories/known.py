@@ -16,6 +16,7 @@ from tests.support.stories.planes import EditedPlane
 from tests.support.stories.projects import Projects
 from tests.support.stories.services import Services
 from tests.support.stories.sharing import Sharing
+from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
@@ -320,6 +321,9 @@ def in_memory(kind: type[Story]):
     """Runs a test on the virtual clock, with a story in memory whose plane exists."""
 
     def decorate(test):
+        if issubclass(kind, Tenants):  # the other beginnings are too short to gain from a copy
+            return begun_test(kind, test)
+
         async def run(story, **parameters):
             try:
                 await story.begins()

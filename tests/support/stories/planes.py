@@ -6,18 +6,19 @@ import inspect
 from base64 import b64decode, b64encode
 from contextlib import suppress
 from datetime import UTC, datetime
-from functools import wraps
 from typing import Any
 
 import yaml
 
 from activities.clients.kube.cluster import Object
 from tests.support import clock
+from tests.support.clouds import clouds_in
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD, INSTALLATION, FakeKeystone, Refused
 from tests.support.fakes.routing_korc import AUTHORITY, INTERFACES, RoutingKorc
 from tests.support.fakes.rules import V2_6
 from tests.support.runner import Runner
 from tests.support.stories import left_out
+from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import event, ready
 from tests.support.stories.tenants import Tenants, reported
 from tests.support.world import World
@@ -310,7 +311,7 @@ class EditedPlane(ServedPlane):
             assert ready(await self.world.live(ref)), await reported(self, ref)
             if REGISTRY[ref.kind].delivers:
                 values = await self.read(f"{ref.name}-credentials", ref.namespace)
-                cloud = yaml.safe_load(values["clouds.yaml"])["clouds"][self.right["cloud"]]
+                cloud = clouds_in(values["clouds.yaml"])[self.right["cloud"]]
                 delivered = (cloud["auth"]["auth_url"], cloud["endpoint_type"], values["cacert"])
                 assert delivered == (self.right["url"], self.right["interface"], self.right["authority"])
 
@@ -343,7 +344,7 @@ class EditedPlane(ServedPlane):
         values = await self.read(f"{ref.name}-credentials", ref.namespace)
         if not values:
             return "it is missing"
-        (cloud,) = yaml.load(values["clouds.yaml"], yaml.CSafeLoader)["clouds"].values()
+        (cloud,) = clouds_in(values["clouds.yaml"]).values()
         if self.korc.keystone_at(cloud["auth"]["auth_url"]) is not self.keystone:
             return f"it has the URL {cloud['auth']['auth_url']}"
         if AUTHORITY not in values.get("cacert", ""):
@@ -356,7 +357,7 @@ class EditedPlane(ServedPlane):
         return "Keystone refuses it"
 
 
-def plane_test(test, kind: type[ServedPlane] = ServedPlane):
+def plane_test(test):
     """Runs the test on the virtual clock."""
 
     async def run(story, **parameters):
@@ -364,7 +365,7 @@ def plane_test(test, kind: type[ServedPlane] = ServedPlane):
         await story.admin.close()
 
     def wrapper(**parameters):
-        clock.run(run(kind(), **parameters))
+        clock.run(run(ServedPlane(), **parameters))
 
     signature = inspect.signature(test)
     wrapper.__signature__ = signature.replace(parameters=list(signature.parameters.values())[1:])
@@ -373,10 +374,4 @@ def plane_test(test, kind: type[ServedPlane] = ServedPlane):
 
 def edit_test(test):
     """The same with a plane whose first tenant is Ready. The invariants of `EditedPlane` hold in every turn."""
-
-    @wraps(test)
-    async def begun(story, **parameters):
-        await story.begins()
-        await test(story, **parameters)
-
-    return plane_test(begun, EditedPlane)
+    return begun_test(EditedPlane, test)

@@ -6,19 +6,17 @@ delivered is tried after every turn.
 
 from __future__ import annotations
 
-import inspect
 import time
 from base64 import b64decode
 from contextlib import suppress
-
-import yaml
+from functools import cache
 
 from activities.clients.kube.cluster import Object
-from tests.support import clock
+from tests.support.clouds import clouds_in
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import ADMIN_PASSWORD, INSTALLATION, Refused, Token
-from tests.support.fakes.rules import V2_6
 from tests.support.stories import left_out
+from tests.support.stories.snapshots import begun_test
 from tests.support.stories.story import RESTORES, KeystoneStory, Story, event, ready
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
 from tests.support.world import World
@@ -52,7 +50,7 @@ class Tenants(KeystoneStory):
         self.keystone.lockout_after = 5
 
     def part(self, tenant: str, part: str) -> OrderRef:
-        return OrderRef(kind=_PARTS[part], cluster="", namespace=self.tenant, name=f"{tenant}-{part}")
+        return _part(self.tenant, tenant, part)
 
     def refs(self, name: str) -> list[OrderRef]:
         return [*(self.part(name, part) for part in _PARTS), *([self.service] if name == "two" else [])]
@@ -313,7 +311,7 @@ class Tenants(KeystoneStory):
         secret = await self.admin.get(SECRET, ref.namespace, f"{ref.name}-credentials")
         if secret is None:
             return {}
-        (cloud,) = yaml.load(b64decode(secret["data"]["clouds.yaml"]), yaml.CSafeLoader)["clouds"].values()
+        (cloud,) = clouds_in(b64decode(secret["data"]["clouds.yaml"])).values()
         return cloud["auth"]
 
     def _token(self, auth: dict[str, str]) -> Token | None:
@@ -321,6 +319,11 @@ class Tenants(KeystoneStory):
         with suppress(Refused):
             return self.keystone.token_for(auth)
         return None
+
+
+@cache
+def _part(namespace: str, tenant: str, part: str) -> OrderRef:
+    return OrderRef(kind=_PARTS[part], cluster="", namespace=namespace, name=f"{tenant}-{part}")
 
 
 def _idle(child: Object) -> bool:
@@ -331,18 +334,7 @@ def _idle(child: Object) -> bool:
 
 def story_test(test):
     """Runs the test on the virtual clock, once the first tenant is Ready."""
-
-    async def run(story, **parameters):
-        await story.begins()
-        await test(story, **parameters)
-        await story.admin.close()
-
-    def wrapper(**parameters):
-        clock.run(run(Tenants(V2_6), **parameters))
-
-    signature = inspect.signature(test)
-    wrapper.__signature__ = signature.replace(parameters=list(signature.parameters.values())[1:])
-    return wrapper
+    return begun_test(Tenants, test)
 
 
 async def reported(story, ref):

@@ -8,6 +8,7 @@ import re
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -52,6 +53,7 @@ async def replay(history: WorkflowHistory, workflows: Sequence[type] = WORKFLOWS
         await asyncio.wait_for(replayer.replay_workflow(history), 120)
 
 
+@cache
 def stored(path: Path) -> tuple[WorkflowHistory, dict[str, Any]]:
     text = path.read_text()
     started = json.loads(text)["events"][0]["workflowExecutionStartedEventAttributes"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
+from functools import cache
 
 import pytest
 
@@ -27,6 +28,7 @@ from workflows.registry import REGISTRY
 
 DELETING = "2026-11-30T00:00:00Z"
 FINALIZER = "c5c3.io/keystoneproject-teardown"
+_sources_of = cache(sources_of)
 
 
 class House:
@@ -40,8 +42,8 @@ class House:
         self._handlers: dict[tuple[str, str], EventHandler] = {}
 
     def handler(self, kind: Kind, cluster: str = "") -> EventHandler:
-        source = next(source for source in sources_of(self.index.registry) if source.kind == kind)
         if (kind.kind, cluster) not in self._handlers:
+            source = next(source for source in _sources_of(self.index.registry) if source.kind == kind)
             self._handlers[kind.kind, cluster] = EventHandler(source, cluster, self.index, self._enqueue, self._cold)
         return self._handlers[kind.kind, cluster]
 
