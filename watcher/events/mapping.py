@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
-from watcher.index.orders import Dependency, Index, Place
+from watcher.index.dependencies import Dependency, Place
+from watcher.index.orders import Index
 from workflows.api.controlplane import ControlPlane, without_consents
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -26,14 +27,14 @@ from workflows.reconcile.naming import order_named
 from workflows.reconcile.order import OrderRef, finalizer
 
 Mapper = Callable[[str, Object], Iterable[OrderRef]]
-"""From the cluster's name and the object to the orders that it names."""
+"""A function that takes a cluster name and an object, and returns the orders that the object refers to."""
 
 Lookup = Callable[[str, Object, Index], Iterable[OrderRef]]
 """Like `Mapper`, but finds the indexed orders that depend on an object without being named by it."""
 
 
 Near = Callable[[OrderRef, Place, Index], bool]
-"""Whether an order can have children in a place, according to the index."""
+"""A function that returns True if an order can have children in a given cluster and namespace."""
 
 
 def no_orders(*_: object) -> Iterable[OrderRef]:
@@ -45,7 +46,7 @@ def never(_: object) -> bool:
 
 
 def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
-    """True if the order can have children in this place: its own namespace, or its plane's.
+    """True if the order can have children in this place: its own namespace, or its ControlPlane's.
 
     True everywhere for an unknown order, so that the children of a deleted order are noticed.
     """
@@ -54,8 +55,8 @@ def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
 
 
 def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
-    """True in a namespace in which a plane has its Keystone. The Databases of orders are there."""
-    return index.has_keystone(*place)
+    """True in a namespace in which a ControlPlane has its Keystone. The Databases of orders are there."""
+    return index.dependencies.has_keystone(*place)
 
 
 def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
@@ -68,13 +69,13 @@ class EventSource:
     """One watched kind: which changes count, and which orders they affect.
 
     facts                  returns the fields of an object that count as a change
-    names                  the orders that an object names; they are also signalled when it stops naming them
+    names                  the orders that an object names; they are also signaled when it stops naming them
     near                   whether a named order can have children in a place; elsewhere its labels may be forged
     looked_up              the orders that depend on an object without being named
     awaited_by             the orders whose wait an event of the object may end, even if `facts` are unchanged
     kept                   whether to keep a snapshot of an object of this name even if it concerns no order
     on_targets             the kind is watched on target clusters too
-    is_followed            the objects are servers that planes name, such as a MariaDB; their Secrets count too
+    is_followed            the objects are servers that ControlPlanes name, such as a MariaDB; their Secrets count too
     is_child               the objects are created for the orders that they affect
     irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
     keeps                  returns an order's predicate for the names of children that may stay; others are removed
@@ -103,13 +104,14 @@ class EventSource:
     def is_plane(self) -> bool:
         """True if this source watches ControlPlanes as the objects that orders depend on.
 
-        If c5c3-orders serves planes itself, a second source watches them as orders. This is False for that source.
+        If c5c3-orders manages ControlPlanes itself, a second source watches them as orders. This is False for that
+        source.
         """
         return self.kind == CONTROL_PLANE and not self.is_order
 
 
 def itself(kind: Kind, serves: Callable[[Object], bool] = lambda _body: True) -> Mapper:
-    """Maps an order's object to its own reference, or to nothing if this program does not serve it."""
+    """Maps an order's object to its own reference, or to nothing if this installation does not manage it."""
 
     def orders(cluster: str, body: Object) -> Iterable[OrderRef]:
         if serves(body):
@@ -131,7 +133,7 @@ def by_labels(kind: Kind, *, at_home: bool = False) -> Mapper:
     """Returns a mapping from a child to the order of this kind that the child's labels name.
 
     The labels for name, namespace and cluster are all required, though the cluster may be empty. With `at_home`, the
-    kind is served only on the management cluster and has no cluster label.
+    kind is supported only on the management cluster and has no cluster label.
     """
 
     def orders(_: str, body: Object) -> Iterable[OrderRef]:
@@ -151,7 +153,7 @@ def on_management(mapping: Mapper) -> Mapper:
 
 
 def keystone_of(body: Object) -> Place:
-    """Returns the cluster and the namespace of a plane's Keystone."""
+    """Returns the cluster and the namespace of a ControlPlane's Keystone."""
     keystone = ((body.get("spec") or {}).get("services") or {}).get("keystone") or {}
     cluster = (keystone.get("targetClusterRef") or {}).get("name") or ""
     return cluster, (keystone.get("namespace") or {}).get("name") or _namespace(body)
@@ -171,15 +173,15 @@ def by_owner(kind: Kind) -> Mapper:
 
 
 def by_plane(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
-    """Maps a plane to every order that names it, on any cluster."""
+    """Maps a ControlPlane to every order that names it, on any cluster."""
     return index.of_plane((_namespace(body), body["metadata"]["name"]))
 
 
-def awaiting_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_awaited_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
     """Maps a secret store that is Ready to the orders that wait for it."""
     if not changes.delivered(body):
         return
-    for ref in index.waiting(Awaited.STORE):
+    for ref in index.orders_waiting_for(Awaited.STORE):
         plane = index.plane(ref)
         views = index.planes.get(plane) if plane else None
         if views is None or views.plane.store_ref["name"] != body["metadata"]["name"]:
@@ -188,11 +190,11 @@ def awaiting_store(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
             yield ref
 
 
-def awaiting_certificate(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
-    """Maps the Secret of a plane's client certificate to the orders that wait for it to reach OpenBao."""
+def by_awaited_certificate(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
+    """Maps the Secret with a ControlPlane's OpenBao client certificate to the orders that are waiting for it."""
     if cluster or body["metadata"]["name"] != CLIENT:
         return ()
-    waiting = index.waiting(Awaited.CLIENT_CERTIFICATE)
+    waiting = index.orders_waiting_for(Awaited.CLIENT_CERTIFICATE)
     return (ref for ref in waiting if _plane_namespace(ref, index) == _namespace(body))
 
 
@@ -201,12 +203,12 @@ def _plane_namespace(ref: OrderRef, index: Index) -> str | None:
     return plane[0] if plane else None
 
 
-def citing_deleted(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
+def by_deleted_id(_: str, body: Object, index: Index) -> Iterable[OrderRef]:
     """Maps a K-ORC object that is being deleted to the orders whose status names its Keystone id.
 
     A KeystoneService names the other services of its type, and its status is outdated once one of them is gone.
     """
-    return () if changes.not_deleted(body) else index.citing(changes.ids(body)[0])
+    return () if changes.not_deleted(body) else index.orders_that_cite(changes.ids(body)[0])
 
 
 def has_consumer_name(name: str) -> bool:
@@ -215,7 +217,7 @@ def has_consumer_name(name: str) -> bool:
 
 
 def by_reference(kind: Kind) -> Lookup:
-    """Maps an object to the orders of all planes that name it in their spec."""
+    """Maps an object to the orders of all ControlPlanes that name it in their spec."""
 
     def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
         return index.built_from((kind, cluster, _namespace(body), body["metadata"]["name"]))
@@ -224,10 +226,10 @@ def by_reference(kind: Kind) -> Lookup:
 
 
 def by_store(kind: Kind) -> Lookup:
-    """Maps a secret store to the orders of the planes that name it.
+    """Maps a secret store to the orders of the ControlPlanes that name it.
 
-    A plane's store also has a copy in each namespace that registers services. The deletion of a copy concerns the
-    KeystoneServices there, and the plane itself if we serve it, because it creates the copies.
+    A ControlPlane's store also has a copy in each namespace that registers services. The deletion of a copy concerns
+    the KeystoneServices there, and the ControlPlane itself if c5c3-orders manages it, because it creates the copies.
     """
     named = by_reference(kind)
 
@@ -256,7 +258,7 @@ def of_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
 
 
 def references_of(body: Object, registry: Registry) -> frozenset[Dependency]:
-    """Returns the objects that a plane names and its orders depend on: its store, Secrets and servers."""
+    """Returns the objects that a ControlPlane names and its orders depend on: its store, Secrets and servers."""
     plane = ControlPlane.model_validate({**body, "spec": without_consents(body.get("spec") or {})})
     named: set[Dependency] = set()
     if store := STORE_KINDS.get(plane.store_ref["kind"]):
@@ -278,7 +280,7 @@ def nested_secrets(followed: Dependency, body: Object, registry: Registry) -> fr
 
 def by_nested_secret(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:
     """Maps a Secret that a server's spec names to the orders that use that server."""
-    for followed in index.naming((SECRET, cluster, _namespace(body), body["metadata"]["name"])):
+    for followed in index.dependencies.servers_that_use((SECRET, cluster, _namespace(body), body["metadata"]["name"])):
         for ref in index.built_from(followed):
             use = index.registry[ref.kind].plane
             if use is not None and followed[0] in use.nested:
@@ -288,8 +290,8 @@ def by_nested_secret(cluster: str, body: Object, index: Index) -> Iterable[Order
 def by_secret_name(delivering: Sequence[str]) -> Lookup:
     """Returns a lookup from a Secret to the orders that depend on it, by its name and regardless of its labels.
 
-    Those are an order `shop` for the Secret `shop-credentials`, and the orders whose plane or server names the Secret.
-    `delivering` has the kinds of order that deliver a Secret.
+    Those are an order `shop` for the Secret `shop-credentials`, and the orders whose ControlPlane or server names the
+    Secret. `delivering` has the kinds of order that deliver a Secret.
     """
 
     def orders(cluster: str, body: Object, index: Index) -> Iterable[OrderRef]:

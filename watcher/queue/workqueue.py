@@ -1,17 +1,11 @@
-"""The work queue: at most one waiting signal per order, kept until Temporal accepts it.
+"""The work queue: keeps at most one pending signal per order, and retries it until Temporal accepts it.
 
-As a rule, an order's first event is signalled at once. Events that follow shortly are folded into one signal, which
-loses nothing because signals carry no data. An event that arrives while a signal is in flight causes another signal.
+An order's first event is normally signaled at once. Events that follow shortly are merged (*folded*) into one signal,
+which loses nothing because signals carry no data. An event that arrives while a signal is in flight causes another
+signal. `watcher.queue.pending` has the rules for delaying or dropping a signal, and `watcher.queue.rates` the limits.
 
-Events of children are folded for longer, because a step that has just written a child watches it itself. For the same
-reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
-when it is due and all its events are irrelevant to a Ready order.
-
-A signal is put off while its order waits for other orders, as `watcher.index.references` describes. Each new event
-checks that wait again. An event that may not wait, such as an edit or a revocation, ends it.
-
-Tenants take turns among the signals that are due, so one tenant's batch does not delay the others. Among a tenant's
-own orders, deletions and due rotations go first.
+Due signals are sent round-robin by tenant, so one tenant's batch does not delay the others. Among a tenant's own
+orders, deletions and due rotations go first.
 """
 
 from __future__ import annotations
@@ -20,18 +14,16 @@ import asyncio
 import heapq
 import itertools
 import logging
-import random
 import time
 from collections.abc import Hashable, Iterable, Sequence
-from dataclasses import dataclass, field
 
 from watcher import metrics
 from watcher.index.orders import Index
-from watcher.index.references import Deferral
 from watcher.queue.backlog import Backlog, Turns
+from watcher.queue.pending import PendingSignal
+from watcher.queue.rates import Rates, TokenBucket
 from watcher.queue.signals import NotAccepted, Signaller
-from workflows.reconcile.order import TURN_SECONDS, OrderRef
-from workflows.reconcile.times import doubled
+from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
 
@@ -39,84 +31,7 @@ _HELD_SECONDS = 0.25
 """How often a held signal is checked for whether its order has a status."""
 
 _BUSY_TASKS = 10
-"""With more tasks in Temporal's queue, a cold start signals one converged order a second. Changes would wait there."""
-
-
-@dataclass(frozen=True)
-class Rates:
-    """The work queue's limits. Times are in seconds.
-
-    fold        minimum interval between two signals to an order
-    fold_child  that interval for events of children; longer, as a signal costs four history events and a workflow task
-    hold        the longest time that events of children are held back while their order has no current status
-    turn        the longest time that a signal is put off for other orders. After it, the order reports its wait
-    blocked     that time for `Deferral.BLOCKED`, and for `Deferral.EXPECTED` once no more orders arrive
-    gone        that time for `Deferral.GONE`
-    per_second  signals per second in total, with a burst of one second's worth
-    cold        signals per second to converged orders at a cold start
-    """
-
-    fold: float = 0.2
-    fold_child: float = 5.0
-    hold: float = 20.0
-    turn: float = TURN_SECONDS
-    blocked: float = 2.0
-    gone: float = 1.0
-    per_second: float = 50.0
-    concurrency: int = 10
-    cold: float = 10.0
-    first_pause: float = 0.5
-    longest_pause: float = 30.0
-
-
-@dataclass
-class _Signal:
-    """A pending signal.
-
-    of_child               all its events came from children
-    irrelevant_when_ready  a Ready order can ignore all those of its events that were enqueued without `origin`
-    unhealthy              the objects, by their `origin`, whose latest event a Ready order cannot ignore
-    may_wait               all its events may wait for the order's turn
-    wait, wait_ends        why it is put off, and until when
-    arrivals               `References.arrivals` at the last check of that wait
-    refused_at             when Temporal last rejected it
-    alone                  Temporal rejects this order but accepts others
-    """
-
-    since: float
-    due: float
-    fold: float
-    of_child: bool = True
-    irrelevant_when_ready: bool = True
-    unhealthy: set[Hashable] = field(default_factory=set)
-    may_wait: bool = True
-    wait: Deferral | None = None
-    wait_ends: float = 0.0
-    arrivals: int = 0
-    attempts: int = 0
-    refused_at: float = 0.0
-    alone: bool = False
-
-    def add(self, *, of_child: bool, irrelevant_when_ready: bool, origin: Hashable | None, may_wait: bool) -> None:
-        self.may_wait = self.may_wait and may_wait
-        self.of_child = self.of_child and of_child
-        if origin is None:
-            self.irrelevant_when_ready = self.irrelevant_when_ready and irrelevant_when_ready
-        elif irrelevant_when_ready:
-            self.unhealthy.discard(origin)
-        else:
-            self.unhealthy.add(origin)
-
-    @property
-    def matters_when_ready(self) -> bool:
-        return not self.irrelevant_when_ready or bool(self.unhealthy)
-
-    def merge(self, other: _Signal) -> None:
-        """Folds the other signal's events into this signal."""
-        self.fold = min(self.fold, other.fold)
-        self.of_child = self.of_child and other.of_child
-        self.irrelevant_when_ready = self.irrelevant_when_ready and other.irrelevant_when_ready
-        self.unhealthy |= other.unhealthy
+"""Above this many queued Temporal tasks, the backlog slows to one Ready order a second, so changes are not delayed."""
 
 
 class WorkQueue:
@@ -126,8 +41,8 @@ class WorkQueue:
         self._signaller = signaller
         self._index = index
         self._rates = rates or Rates()
-        self._pending: dict[OrderRef, _Signal] = {}
-        self._in_flight: dict[OrderRef, _Signal] = {}
+        self._pending: dict[OrderRef, PendingSignal] = {}
+        self._in_flight: dict[OrderRef, PendingSignal] = {}
         self._signalled_at: dict[OrderRef, float] = {}
         self._queue: list[tuple[float, int, OrderRef]] = []
         self._count = itertools.count()
@@ -160,10 +75,10 @@ class WorkQueue:
         times = [self._waits_since(signal) for signal in waiting if not signal.alone]
         return max(0.0, time.monotonic() - min(times)) if times else 0.0
 
-    def _waits_since(self, signal: _Signal) -> float:
+    def _waits_since(self, signal: PendingSignal) -> float:
         if signal.attempts:
             return signal.since
-        # It only waits for its turn or the rate limit, which is no fault as long as Temporal accepts other signals.
+        # A deferred or rate-limited signal does not count as stuck as long as Temporal accepts other signals.
         return max(signal.since, signal.wait_ends, self._accepted_at)
 
     def enqueue(
@@ -180,7 +95,7 @@ class WorkQueue:
         of_child               the event came from a child
         irrelevant_when_ready  a Ready order can ignore the event
         origin                 a key for the object; a later event with the same key supersedes this event
-        may_wait               the signal may be put off while the order waits for other orders
+        may_wait               the signal may be deferred while the order waits for other orders
         """
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
@@ -191,7 +106,7 @@ class WorkQueue:
             signalled_at = self._signalled_at.get(ref, 0.0)
             signal = self._pending.get(ref)
             if signal is None:
-                signal = _Signal(now, max(now, signalled_at + fold), fold)
+                signal = PendingSignal(now, max(now, signalled_at + fold), fold)
                 self._schedule(ref, signal)
             else:
                 metrics.SIGNALS.add(1, {"outcome": "folded"})
@@ -215,7 +130,7 @@ class WorkQueue:
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._feed())
-            bucket = _Bucket(self._rates.per_second)
+            bucket = TokenBucket(self._rates.per_second)
             slots = asyncio.Semaphore(self._rates.concurrency)
             while True:
                 ref = await self._next()
@@ -235,11 +150,11 @@ class WorkQueue:
             self._collect_due()
             while ref := self._due.pop():
                 signal = self._pending[ref]
-                self._update_wait(ref, signal)
+                signal.update_wait(ref, self._index, self._rates)
                 if signal.wait_ends > time.monotonic():
-                    self._put_off(ref, signal, signal.wait_ends)
-                elif self._is_held(ref, signal):
-                    self._put_off(ref, signal, time.monotonic() + _HELD_SECONDS)
+                    self._defer(ref, signal, signal.wait_ends)
+                elif signal.is_held(ref, self._index, self._rates):
+                    self._defer(ref, signal, time.monotonic() + _HELD_SECONDS)
                 elif not signal.matters_when_ready and self._index.is_ready(ref):
                     del self._pending[ref]
                     metrics.SIGNALS.add(1, {"outcome": "forgotten"})
@@ -259,39 +174,9 @@ class WorkQueue:
             if signal is not None and signal.due == due and ref not in self._in_flight:  # otherwise it is stale
                 self._due.add(ref, self._index.tenant(ref), first=self._index.statistics.is_pressing(ref))
 
-    def _update_wait(self, ref: OrderRef, signal: _Signal) -> None:
-        """Records what the signal waits for now. Each new cause has its own time, within `Rates.turn` in all."""
-        wait = None
-        if signal.may_wait and not signal.attempts:
-            wait = self._index.links.wait_of(ref) if ref in self._index else Deferral.GONE
-        # A large batch that is sorted by kind takes longer than `Rates.blocked` to arrive.
-        arrivals = self._index.links.arrivals(ref)
-        batch_goes_on = wait is Deferral.EXPECTED and arrivals > signal.arrivals
-        signal.arrivals = arrivals
-        if wait is signal.wait and not batch_goes_on:
-            return
-        rates = self._rates
-        seconds = {
-            None: 0.0,
-            Deferral.TURN: rates.turn,
-            Deferral.EXPECTED: rates.blocked,
-            Deferral.BLOCKED: rates.blocked,
-            Deferral.GONE: rates.gone,
-        }[wait]
-        signal.wait = wait
-        signal.wait_ends = min(time.monotonic() + seconds, signal.since + rates.turn)
-
-    def _put_off(self, ref: OrderRef, signal: _Signal, due: float) -> None:
+    def _defer(self, ref: OrderRef, signal: PendingSignal, due: float) -> None:
         signal.due = due
         heapq.heappush(self._queue, (due, next(self._count), ref))
-
-    def _is_held(self, ref: OrderRef, signal: _Signal) -> bool:
-        """True if the signal is to wait, because it has only events of children and the order has no current status.
-
-        The order's steps are still running then, and watch those children themselves. `Rates.hold` limits the wait.
-        """
-        is_recent = time.monotonic() - signal.since < self._rates.hold
-        return signal.of_child and is_recent and self._index.is_unreported(ref)
 
     async def _send(self, ref: OrderRef) -> None:
         signal = self._in_flight[ref]
@@ -312,28 +197,22 @@ class WorkQueue:
                 again.due = max(again.due, signalled_at + again.fold)
                 self._schedule(ref, again)
 
-    def _schedule(self, ref: OrderRef, signal: _Signal) -> None:
+    def _schedule(self, ref: OrderRef, signal: PendingSignal) -> None:
         self._pending[ref] = signal
         if ref not in self._in_flight:
             heapq.heappush(self._queue, (signal.due, next(self._count), ref))
             self._wake.set()
 
-    def _retry_later(self, ref: OrderRef, signal: _Signal, error: NotAccepted) -> None:
-        limit = doubled(self._rates.first_pause, signal.attempts, self._rates.longest_pause)
-        now = time.monotonic()
+    def _retry_later(self, ref: OrderRef, signal: PendingSignal, error: NotAccepted) -> None:
         if meanwhile := self._pending.get(ref):
             signal.merge(meanwhile)
-        # If other signals were accepted since the last rejection, the cause is this order, regardless of the error.
-        others_accepted = 0 < signal.refused_at < self._accepted_at
-        if others_accepted or not error.affects_all:
-            signal.alone = True
-        signal.due = now + limit * random.uniform(0.5, 1)
-        signal.attempts = signal.attempts + 1
-        signal.refused_at = now
+        signal.back_off(self._rates, affects_all=error.affects_all, last_accepted_at=self._accepted_at)
         self._pending[ref] = signal
         metrics.SIGNALS.add(1, {"outcome": "refused"})
+        self._log_rejection(ref, signal, error)
 
-        # An outage is logged once for all orders, and an order's own problem once for that order.
+    def _log_rejection(self, ref: OrderRef, signal: PendingSignal, error: NotAccepted) -> None:
+        """Warns once about an outage, and once about each order's own problem. Repetitions go to the debug log."""
         if signal.alone:
             is_repeated = signal.attempts > 1
         else:
@@ -351,7 +230,7 @@ class WorkQueue:
         self._last_error = ""
         _log.info("Temporal accepts signals again; %d were kept", len(self._pending))
         for ref, signal in self._pending.items():
-            # The outage is over, so its signals need not wait for the end of their back-off.
+            # The outage is over, so its signals need not wait for the end of their backoff.
             if signal.attempts and not signal.alone:
                 signal.due = min(signal.due, time.monotonic())
                 self._schedule(ref, signal)
@@ -387,19 +266,3 @@ class WorkQueue:
                 await asyncio.sleep(max(1 / self._rates.cold, 1 if busy else 0))
                 if ref := self._backlog.converged.pop():
                     self.enqueue([ref])
-
-
-class _Bucket:
-    """A token bucket that allows `per_second` signals a second, and a burst of that many."""
-
-    def __init__(self, per_second: float) -> None:
-        self._per_second = per_second
-        self._tokens = per_second
-        self._at = time.monotonic()
-
-    async def take(self) -> None:
-        now = time.monotonic()
-        self._tokens = min(self._per_second, self._tokens + (now - self._at) * self._per_second) - 1
-        self._at = now
-        if self._tokens < 0:
-            await asyncio.sleep(-self._tokens / self._per_second)

@@ -1,6 +1,7 @@
 """The probe: a K-ORC import that asks Keystone whether a resource with a name, or with an id, exists.
 
-K-ORC does not read an import again once it has resolved. To ask again, the order deletes the probe and creates it anew.
+K-ORC does not read an import again once it has resolved. To ask again, the order deletes the probe and creates it
+again.
 """
 
 from __future__ import annotations
@@ -184,7 +185,7 @@ def collision(probed: Probed, probe: Child, seen: Seen) -> ChildState:
 
 
 def is_stale(probe: Child, seen: Seen) -> bool:
-    """True if the probe is older than `PROBE_TRUST`, so that its result may no longer hold."""
+    """True if the probe is older than `PROBE_TRUST`, so that its result may be outdated."""
     return korc.age(probe, seen.now) > PROBE_TRUST
 
 
@@ -198,12 +199,12 @@ def has_lost_resource(probe: Child) -> bool:
     return bool(probe.status.id) and korc.terminal_error(probe) is not None
 
 
-def reading_claim(namespace: str, lease: str) -> Write:
+def read_claim(namespace: str, lease: str) -> Write:
     """Returns the request to find out who holds the Lease `lease`, without claiming it."""
     return Write(act=Act.READ_CLAIM, kind=LEASE, namespace=namespace, name=lease)
 
 
-def claiming(namespace: str, lease: str, label: str) -> Write:
+def acquire_claim(namespace: str, lease: str, label: str) -> Write:
     """Returns the write that claims a name with the Lease `lease`. `label` is the kind of name, such as `project`."""
     return Write(
         act=Act.CLAIM, kind=LEASE, namespace=namespace, name=lease, body={"metadata": {"labels": {CLAIMS: label}}}

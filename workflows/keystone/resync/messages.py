@@ -1,4 +1,4 @@
-"""Describes findings: what was changed by hand, and how to undo it."""
+"""Describes findings: what was changed manually, and how to undo it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _LOST_WITH = "Keystone also removes it with its user or project, which a resync 
 def describe(
     inputs: StepInput, findings: Sequence[tuple[Child, RecordedFinding]], subjects: Sequence[Child], region: str
 ) -> str:
-    """Returns the message for the findings of one condition. `subjects` are all children that were asked for."""
+    """Returns the message for the findings of one condition. `subjects` are all children that were inspected."""
     order = inputs.ref
     by_name = {child.metadata.name: child for child in subjects}
     gone = {child.metadata.name for child, finding in findings if finding.missing}
@@ -40,9 +40,9 @@ def describe(
     sentences = []
     for child, finding in findings:
         if not finding.missing:
-            sentences.append(_changed(child, finding, region))
+            sentences.append(_describe_changed(child, finding, region))
         elif not _went_with_another(child, gone, account_is_gone=account_is_gone):
-            sentences.append(_missing(inputs, child, by_name, project_is_gone=project_is_gone))
+            sentences.append(_describe_missing(inputs, child, by_name, project_is_gone=project_is_gone))
     changed = {child.kind for child, finding in findings if finding.changed}
     if order.kind == kinds.KEYSTONE_PROJECT.kind and changed:
         sentences.append(projects.ACCEPT_RENAME if kinds.KORC_PROJECT in changed else projects.ACCEPT_DOMAIN_RENAME)
@@ -52,9 +52,10 @@ def describe(
 
 
 def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -> bool:
-    """True if Keystone has removed an endpoint, role or credential together with its service, user or project.
+    """True if Keystone has deleted the resource together with its parent, such as an endpoint with its service.
 
-    Only that owner is reported then, because only its remedy works.
+    The same applies to the role assignments and credentials of a user or project. Only the parent is reported, because
+    it has to be restored first.
     """
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return account_is_gone
@@ -64,10 +65,10 @@ def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -
     return any(value in gone for field, value in declared.items() if field.endswith("Ref"))
 
 
-def _missing(inputs: StepInput, child: Child, by_name: Mapping[str, Child], *, project_is_gone: bool) -> str:
+def _describe_missing(inputs: StepInput, child: Child, by_name: Mapping[str, Child], *, project_is_gone: bool) -> str:
     """Describes a resource that was deleted in Keystone, and how to get it back."""
     if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
-        return _withdrawn(child, by_name)
+        return _describe_unassigned(child, by_name)
     deleted = f"{_named(child)} was deleted in Keystone."
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return (
@@ -90,7 +91,7 @@ def _missing(inputs: StepInput, child: Child, by_name: Mapping[str, Child], *, p
     return f"{deleted} {_ORDER_AGAIN}"
 
 
-def _withdrawn(child: Child, by_name: Mapping[str, Child]) -> str:
+def _describe_unassigned(child: Child, by_name: Mapping[str, Child]) -> str:
     ids = child.status.resource
     declared = child.spec["resource"]
     role = by_name.get(declared["roleRef"])
@@ -106,7 +107,7 @@ def _withdrawn(child: Child, by_name: Mapping[str, Child]) -> str:
     return f"{text} {_LOST_WITH}"  # user and project belong to other orders, so they were not inspected
 
 
-def _changed(child: Child, finding: RecordedFinding, region: str) -> str:
+def _describe_changed(child: Child, finding: RecordedFinding, region: str) -> str:
     """Describes a resource that was disabled or changed in Keystone, with the command that undoes it."""
     changes = []
     options = []
