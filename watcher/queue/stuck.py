@@ -3,7 +3,7 @@
 A worker fails such a run only at the task's first attempt, and Temporal refuses even that for a run that has answered
 an update. The task is then retried for ever, and the run ignores every signal. Temporal marks the run after five
 attempts, which take about a minute. It is terminated and signalled again, which loses nothing, because all state is in
-the clusters.
+the clusters. A task that only times out gets more attempts first, because its worker may just be slow.
 """
 
 from __future__ import annotations

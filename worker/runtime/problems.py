@@ -14,12 +14,13 @@ REPORTED = SearchAttributeKey.for_keyword_list("TemporalReportedProblems")
 """Temporal sets it after five failed attempts of a workflow task, and removes it when a task succeeds."""
 RELIABLE_SINCE = "1.31"
 """Server 1.30 has the attribute too, but counts the attempts anew after each signal."""
+_TIMED_OUT = "category=WorkflowTaskTimedOut"
 
 
 def stuck_query(task_queue: str) -> str:
     """Returns the list filter for the open runs of orders and lockouts for which Temporal reports a problem."""
     ours = f'({search.KIND.name} IS NOT NULL OR WorkflowType = "{contract.WORKFLOW}")'
-    reported = f'{REPORTED.name} IN ("category=WorkflowTaskFailed", "category=WorkflowTaskTimedOut")'
+    reported = f'{REPORTED.name} IN ("category=WorkflowTaskFailed", "{_TIMED_OUT}")'
     queue = json.dumps(task_queue, ensure_ascii=False)
     return f'ExecutionStatus = "Running" AND {reported} AND TaskQueue = {queue} AND {ours}'
 
@@ -28,6 +29,11 @@ def reported(run: WorkflowExecution) -> str:
     """Returns the cause that Temporal reports for the run's failing task. Empty if it reports no problem."""
     problems = run.typed_search_attributes.get(REPORTED) or ()
     return " ".join(problem.partition("=")[2] for problem in problems if problem.startswith("cause="))
+
+
+def has_timed_out(run: WorkflowExecution) -> bool:
+    """True if Temporal reports that the run's task has timed out, and not that a worker has failed it."""
+    return _TIMED_OUT in (run.typed_search_attributes.get(REPORTED) or ())
 
 
 def is_failing(run: WorkflowExecutionDescription) -> bool:

@@ -9,6 +9,8 @@ import pytest
 import pytest_asyncio
 from temporalio import workflow
 from temporalio.api.enums.v1 import PendingWorkflowTaskState
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import PollWorkflowTaskQueueRequest
 from temporalio.client import WorkflowExecutionStatus
 from temporalio.common import SearchAttributePair, TypedSearchAttributes
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
@@ -19,7 +21,7 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.queue import stuck
+from watcher.queue import signals, stuck
 from watcher.queue.signals import TemporalSignaller
 from worker.cli.doctor.installation import temporal as doctor
 from worker.cli.explain.runs import run_of
@@ -127,3 +129,29 @@ async def test_failing_task_that_now_waits_for_a_worker_is_not_terminated(client
 
     assert not await signaller.end_stuck_run(waiting)
     assert (await handle.describe()).status == WorkflowExecutionStatus.RUNNING
+
+
+async def test_task_that_only_times_out_gets_longer_attempts_before_its_run_is_terminated(client, monkeypatch):
+    queue, signaller = "slow", TemporalSignaller(client, "slow")
+    slow = ref("slow", "slow")
+    handle = await start(client, queue, "KeystoneProject", slow.workflow_id)
+    poll = PollWorkflowTaskQueueRequest(namespace=client.namespace, task_queue=TaskQueue(name=queue))
+    await until(lambda: client.workflow_service.poll_workflow_task_queue(poll), lambda task: task.attempt == 4)
+    await asyncio.sleep(1.5)  # longer than the timeout of the first three attempts
+    assert await until(signaller.stuck_runs, bool) == [slow]
+
+    assert not await signaller.end_stuck_run(slow)
+
+    monkeypatch.setattr(signals, "SLOW_ATTEMPTS", 3)
+    assert "TimedOut" in await signaller.end_stuck_run(slow)
+    assert (await handle.describe()).status == WorkflowExecutionStatus.TERMINATED
+
+
+async def test_task_that_a_worker_has_failed_gets_no_further_attempts(client):
+    queue, signaller = "failed", TemporalSignaller(client, "failed")
+    failed = ref("failed", "failed")
+    async with worker(client, queue, After):
+        handle = await start(client, queue, "OfALaterRelease", failed.workflow_id)
+        await until(signaller.stuck_runs, bool)
+        await until(lambda: signaller.end_stuck_run(failed), bool, seconds=15)
+    assert (await handle.describe()).status == WorkflowExecutionStatus.TERMINATED
