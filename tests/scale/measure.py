@@ -50,19 +50,21 @@ async def measure(site: Site, size: int, rounds: int, checks: int | None = None)
 
 def peak_mebibytes(here: Stack, part: str) -> int:
     """The kernel's high-water mark of resident memory, which misses no peak between samples."""
-    return int(re.findall(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{_process(here, part).pid}/status").read_text())[0]) >> 10
+    return (
+        int(re.findall(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{process_of(here, part).pid}/status").read_text())[0]) >> 10
+    )
 
 
-def _process(here: Stack, part: str) -> psutil.Process:
+def process_of(here: Stack, part: str) -> psutil.Process:
     note = processes.running(here, part)
     assert note is not None, f"the {part} has ended"
     return psutil.Process(note.pid)
 
 
-def _processor(here: Stack, before: Mapping[str, float]) -> dict[str, float]:
+def cpu_seconds(here: Stack, before: Mapping[str, float]) -> dict[str, float]:
     """The processor seconds of each running part since an earlier result."""
     running = (part for part in _PARTS if processes.running(here, part))
-    return {part: sum(_process(here, part).cpu_times()[:2]) - before.get(part, 0) for part in running}
+    return {part: sum(process_of(here, part).cpu_times()[:2]) - before.get(part, 0) for part in running}
 
 
 async def _cold_start(site: Site, size: int, checks: int | None) -> AsyncIterator[Figure]:
@@ -70,19 +72,19 @@ async def _cold_start(site: Site, size: int, checks: int | None) -> AsyncIterato
     changed = (*site.copies[SECOND][-2:], f"zz{size}")  # the last orders in a list
     waits = await _change(site, *changed)
     waits["watcher ready"] = partial(site.start, "watcher", "tests.scale.watcher" if checks else "")
-    mark, began, before = site.mark(), time.monotonic(), _processor(site.stack, {})
+    mark, began, before = site.mark(), time.monotonic(), cpu_seconds(site.stack, {})
     times = await asyncio.gather(*(_seconds(wait(), began) for wait in waits.values()))
     for what, seconds in zip(waits, times, strict=True):
         yield Figure(f"cold start: {what}, s", seconds, limit=300)
     await until(site.signalled, lambda now: now[0] >= min(now[1], checks or now[1]), PATIENCE, pause=10)
     if checks:
-        _process(site.stack, "watcher").send_signal(signal.SIGUSR1)
+        process_of(site.stack, "watcher").send_signal(signal.SIGUSR1)
     await site.quiet()
     checked, orders = await site.signalled()
     served = partial(site.temporal.count_workflows, "ExecutionStatus='Running' AND OrderReady='True'")
     await until(served, lambda runs: runs.count >= checked, PATIENCE, pause=5)
     yield Figure("cold start: until quiet, s", time.monotonic() - began)
-    used, requests = _processor(site.stack, before), site.requests(mark)
+    used, requests = cpu_seconds(site.stack, before), site.requests(mark)
     touched = (SECOND, PLANES[SECOND])
     others = writes(
         each
@@ -132,12 +134,12 @@ async def _new_orders(site: Site, size: int, rounds: int) -> AsyncIterator[Figur
     costs = []
     for number in range(rounds):
         orders = [(kind, f"n{size}r{number}") for kind in specs("")]
-        mark, began, before = site.mark(), time.monotonic(), _processor(site.stack, {})
+        mark, began, before = site.mark(), time.monotonic(), cpu_seconds(site.stack, {})
         for kind, stem in orders:
             await site.ready(await site.place(kind, stem))
         took = time.monotonic() - began
         await site.quiet()
-        seconds = _processor(site.stack, before)
+        seconds = cpu_seconds(site.stack, before)
         used = {f"{part}, processor ms": 1000 * seconds[part] for part in _PARTS}
         product = 1000 * sum(seconds[part] for part in _PRODUCT)
         total = {"requests": len(site.requests(mark)), "processor ms": product, **used, "to Ready, s": took}

@@ -6,7 +6,6 @@ The runs are first started at a high rate and without a worker, because reconcil
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import re
 import shutil
 import sys
@@ -15,7 +14,6 @@ import time
 from temporalio.service import RPCError
 
 from deploy.local import processes, stack
-from deploy.local.parts import product
 from tests.scale.measure import peak_mebibytes
 from tests.scale.site import PATIENCE, Site, installed
 from tests.support.stack.stage import until
@@ -32,11 +30,11 @@ async def open_runs(site: Site) -> int:
         return 0
 
 
-async def started(site: Site, **settings: str) -> tuple[str, ...]:
+async def started(site: Site, module: str = "", **settings: str) -> tuple[str, ...]:
     """Starts the watcher. Returns the seconds of its lists, the Ready orders that it signals, and all Ready orders."""
-    log, process = processes.log_path(site.stack, "watcher"), product.Program("watcher").process(site.stack)
+    log = processes.log_path(site.stack, "watcher")
     before = len(_STARTED.findall(log.read_text()))
-    processes.start(site.stack, "watcher", dataclasses.replace(process, env={**process.env, **settings}))
+    site.launch("watcher", module, **settings)
 
     async def lines() -> list[tuple[str, ...]]:
         return _STARTED.findall(log.read_text())

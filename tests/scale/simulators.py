@@ -25,6 +25,7 @@ from tests.support.fakes.korc_status import NO_CONNECTION, KorcStatus
 from tests.support.kinds import KINDS
 from tests.support.stack.stage import condition
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KORC_GROUP, PUSH_SECRET, Kind
+from workflows.keystone.resync.probes import SUFFIX
 
 _KORC = tuple(kind for kind in KINDS.values() if kind.group == KORC_GROUP)
 _RETRY_SECONDS = 1.0
@@ -109,6 +110,16 @@ class Simulators:
         resource, by_id = live["spec"].get("resource") or {}, live["spec"].get("import", {}).get("id")
         if "deletionTimestamp" in meta:
             await korc.let_go(name)
+        elif name.endswith(SUFFIX):
+            # A resync finds each resource unchanged. The probe that proves that Keystone answers has no child.
+            child = await self.cluster.get(kind, namespace, name.removesuffix(SUFFIX)) or {}
+            status = child.get("status", {})
+            unchanged = status.get("resource", {})
+            if kind.kind == "Domain":
+                unchanged["enabled"] = True
+            elif kind.kind == "Service" and child:
+                unchanged["type"] = child["spec"]["resource"]["type"]
+            await korc.available(name, by_id or status.get("id"), generation=meta["generation"], resource=unchanged)
         elif name.endswith("-probe") and not by_id:
             await korc.absent(name)
         elif name.endswith("-probe"):

@@ -13,10 +13,11 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from typing import Any
 
 import aiohttp
 from prometheus_client.parser import text_string_to_metric_families
-from temporalio.client import Client
+from temporalio.client import Client, WorkflowHandle
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
@@ -46,6 +47,7 @@ FIRST, SECOND = PLANES
 LONE = "default"
 """Another namespace of the first plane. It has one order."""
 PATIENCE = 3600.0
+READY = "ExecutionStatus='Running' AND OrderReady='True' AND WorkflowType != 'ControlPlane'"
 
 _RESOURCES = {**KINDS, **REGISTRY.resources}
 _ORIGINAL = "original"
@@ -119,13 +121,16 @@ class Site:
         """Sets the namespaces of the first plane."""
         await self.admin.patch(CONTROL_PLANE, FIRST, "cp", {"spec": _assignments(*namespaces)})
 
-    async def start(self, name: str, module: str = "") -> None:
+    def launch(self, name: str, module: str = "", **settings: str) -> None:
         """Starts worker or watcher, or a module in its place."""
-        program = product.Program(name)
-        process = program.process(self.stack)
+        process = product.Program(name).process(self.stack)
         argv = (process.argv[0], "-m", module or name)
-        processes.start(self.stack, name, dataclasses.replace(process, argv=argv))
-        await stack._await_answer(self.stack, program, PATIENCE)
+        processes.start(self.stack, name, dataclasses.replace(process, argv=argv, env={**process.env, **settings}))
+
+    async def start(self, name: str, module: str = "", **settings: str) -> None:
+        """Like `launch`, and waits until the process is ready."""
+        self.launch(name, module, **settings)
+        await stack._await_answer(self.stack, product.Program(name), PATIENCE)
 
     async def signalled(self) -> tuple[float, float]:
         """The number of orders that have left the watcher's backlog, and the number of all orders."""
@@ -135,6 +140,11 @@ class Site:
                 for sample in family.samples:
                     sums[sample.name] += sample.value
         return sums["c5c3_orders"] - sums["c5c3_watcher_backlog_rings"], sums["c5c3_orders"]
+
+    async def ready_runs(self) -> list[WorkflowHandle[Any, Any]]:
+        """The workflows of the Ready orders. They are sorted by the order's name, so the kinds alternate."""
+        ids = [run.id async for run in self.temporal.list_workflows(READY)]
+        return [self.temporal.get_workflow_handle(each) for each in sorted(ids, key=lambda each: each.split("/")[1])]
 
     def mark(self) -> int:
         return Audit(self.stack).mark()
