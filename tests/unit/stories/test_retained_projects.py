@@ -7,7 +7,7 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.projects import Projects
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, reported
-from workflows.api.kinds import KORC_PROJECT, LEASE
+from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, LEASE
 
 project_test = in_memory(Projects)
 BY_HAND = {"tags": ["billing"], "description": "Cost centre 7"}
@@ -247,3 +247,15 @@ async def test_name_that_is_too_long_for_keystone_is_refused_with_the_limit(stor
     await story.turns(2, 1)
     assert "has more than 64 characters" in await message(story)
     assert not (await story.admin.list(KORC_PROJECT, story.plane))["items"]
+
+
+@project_test
+async def test_successor_with_another_project_name_does_not_delete_the_retained_project(story):
+    id_ = await served(story, deletionPolicy="Retain")
+    ref = story.ref("one")
+    await story.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
+    await story.delete("one")
+    await story.order(ref, projectName="borealis", deletionPolicy="Delete")
+    await story.turns(6, 1)
+    await removed(story)
+    assert id_ in story.keystone.rows

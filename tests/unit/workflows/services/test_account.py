@@ -970,3 +970,12 @@ def test_expired_password_fails_the_account_with_a_remedy() -> None:
         message = expect(decide_on(live), reason)
         assert decide_on(live).fields["account"].get("passwordExpiresAt", "") == expiry
         assert ("--ignore-password-expiry" in message) is (reason == "ServiceAccountsFailed")
+
+
+def test_no_role_is_granted_on_a_foreign_project_with_the_childs_name() -> None:
+    live, wanted = Live(), account("member", create=True)
+    live.put(manifests.project(live.reg, wanted), *DONE, id_="foreign", labels={})
+    put_secret(live, 1)
+    put_user(live, over=wanted)
+    live.put(manifests.role_import(live.reg, "member"), *DONE, id_="role-0")
+    assert KORC_ROLE_ASSIGNMENT not in [write.kind for write in decide_on(live, wanted).writes]
