@@ -1,0 +1,135 @@
+"""A project is deleted only if its order asks for that, and is imported only if the ControlPlane allows it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from tests.unit.workflows.guards.objects import (
+    CHILDREN,
+    ID,
+    MARKS,
+    ORDER,
+    OTHER_ID,
+    OUTDATED,
+    PLANE,
+    allowing,
+    annotated,
+    deleting,
+    detached,
+    foreign,
+    found,
+    imported,
+    inputs,
+    live,
+    managed,
+    reporting,
+    retrying,
+    seen,
+    unreported,
+    with_meta,
+    with_status,
+    without_login,
+    writes,
+)
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_PROJECT, KORC_USER
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
+from workflows.keystone import projects
+from workflows.keystone.child import on_delete
+from workflows.keystone.provision.adoption import KEYSTONE_ID
+from workflows.keystoneproject import decide, manifests, removal
+from workflows.keystoneroleassignment.existing import check_consent
+from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.observed import Body
+
+PROJECT = live(manifests.project(CHILDREN, ORDER.name))
+RETAINED = detached(PROJECT)
+IMPORT = found(live(manifests.imported_project(CHILDREN, ID)), name=ORDER.name, domainID=ID)
+IMPORTER = with_meta(IMPORT, name="other", labels={projects.IMPORTS: ID})
+DOMAIN = found(live(manifests.domain(CHILDREN, "Default")), name="Default")
+ENTRY = {"name": ORDER.name, "domainName": "Default", "id": ID}
+ALLOWING = allowing(allowedProjects=[ENTRY])
+
+
+def decide_on(*children: Child, over: ControlPlane = ALLOWING, **spec: Any) -> Decision:
+    return decide.decide(ORDER, KeystoneProjectSpec.model_validate(inputs(**spec).order.spec), over, seen(*children))
+
+
+def test_explicit_delete_overrides_retain_only_for_the_orders_own_unused_project() -> None:
+    def overrides(*children: Child, **more: Any) -> bool:
+        removing = removal.decide(inputs(deletionPolicy="Delete", **more), MARKS, seen(*children))
+        return on_delete(RETAINED, retain=False) in removing.writes
+
+    assert overrides(RETAINED)
+    assert not overrides(RETAINED, existing=True)
+    assert not overrides(RETAINED, over=None)
+    assert not overrides(RETAINED, projectName="another")
+    assert not overrides(RETAINED, IMPORTER)
+    assert not overrides(foreign(RETAINED))
+    assert not overrides(deleting(RETAINED))
+    assert not overrides(without_login(RETAINED))
+    assert not overrides(annotated(RETAINED, {KEYSTONE_ID: OTHER_ID}))
+
+
+def test_project_is_retained_although_its_child_is_already_being_deleted() -> None:
+    retaining = on_delete(PROJECT, retain=True)
+    assert retaining in decide_on(deleting(PROJECT), deletionPolicy="Retain").writes
+    assert retaining not in decide_on(deleting(PROJECT)).writes
+    assert retaining not in decide_on(deleting(RETAINED), deletionPolicy="Retain").writes
+
+
+def test_imported_project_is_detached_although_its_child_is_already_being_deleted() -> None:
+    (write,) = removal.decide(inputs(), MARKS, seen(deleting(PROJECT), IMPORTER)).writes
+    assert write.body["spec"] == {"managedOptions": {"onDelete": "detach"}}
+
+
+def test_only_a_live_import_of_the_same_project_keeps_it() -> None:
+    unlabeled = foreign(IMPORTER)
+    assert projects.importers(PROJECT, seen(unlabeled))
+    assert not projects.importers(PROJECT, seen(deleting(unlabeled)))
+    assert not projects.importers(with_status(PROJECT, id=OTHER_ID), seen(IMPORTER))
+    assert not projects.importers(managed(KORC_USER, "user"), seen(IMPORTER))
+    assert not projects.is_retained(IMPORT)
+
+
+@pytest.mark.parametrize("change", [{"name": ""}, {"domainName": ""}, {"name": "admin"}])
+def test_incomplete_or_reserved_entry_allows_no_project(change: Body) -> None:
+    assert projects.allows(ALLOWING, ORDER, ID)
+    assert not projects.allows(allowing(allowedProjects=[ENTRY | change]), ORDER, ID)
+
+
+def test_no_role_is_granted_on_an_import_that_is_unidentified_or_reserved() -> None:
+    assert check_consent(ORDER, ALLOWING, IMPORT) is None
+    assert check_consent(ORDER, PLANE, IMPORT)
+    assert check_consent(ORDER, ALLOWING, found(IMPORT, name="admin"))
+    assert check_consent(ORDER, ALLOWING, unreported(imported(KORC_PROJECT, "project", name=ORDER.name)))
+
+
+def test_existing_project_is_ready_only_with_a_current_import_and_its_domain() -> None:
+    two_entries = allowing(allowedProjects=[ENTRY | {"id": OTHER_ID}, ENTRY])
+    assert decide_on(IMPORT, DOMAIN, existing=True, over=two_entries).verdict.status
+    assert not decide_on(IMPORT, foreign(DOMAIN), existing=True).verdict.status
+    assert not decide_on(reporting(IMPORT, OUTDATED), DOMAIN, existing=True).verdict.status
+
+
+def test_project_is_imported_only_once_the_probe_is_complete() -> None:
+    probe = found(live(manifests.probe_by_id(CHILDREN, ID)), **IMPORT.status.resource)
+    assert (Act.APPLY, "project") in writes(decide_on(probe, DOMAIN, existing=True))
+    assert not decide_on(reporting(probe, retrying()), DOMAIN, existing=True).writes
+
+
+def test_managed_child_does_not_become_an_import() -> None:
+    for over in (PLANE, ALLOWING):
+        decision = decide_on(PROJECT, DOMAIN, existing=True, over=over)
+        assert (decision.verdict.reason, decision.writes) == ("ProjectError", ())
+
+
+def test_order_claims_only_a_project_that_it_has_created() -> None:
+    status = {"projectID": ID, "projectName": ORDER.name, "domainName": "Default"}
+    claim = manifests.claim(PLANE, ORDER.name)
+    assert manifests.reported_claim(ORDER, inputs(status=status).order, PLANE) == claim
+    assert manifests.reported_claim(ORDER, inputs(status=status, existing=True).order, PLANE) != claim
+    assert not manifests.reported_claim(ORDER, inputs().order, PLANE)

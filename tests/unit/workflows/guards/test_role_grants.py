@@ -1,0 +1,173 @@
+"""A role is granted only under the order's claim, and is revoked only if no other order has it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from tests.support.things import ABSENT, NOW, order, project_manifests
+from tests.unit.workflows.guards.objects import (
+    CHILDREN,
+    ID,
+    MARKS,
+    NOT_FOUND,
+    ORDER,
+    OTHER_ID,
+    PLANE,
+    created,
+    deleted,
+    deleting,
+    detached,
+    foreign,
+    found,
+    imported,
+    inputs,
+    live,
+    reporting,
+    retrying,
+    seen,
+    succeeded,
+    unreported,
+    with_meta,
+    with_spec,
+    writes,
+)
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_KEYSTONE_GROUP
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
+from workflows.api.orders.keystoneuser import KeystoneUserStatus
+from workflows.children.removal import Removing
+from workflows.keystone import findings, membership
+from workflows.keystone.ids import Grant
+from workflows.keystoneroleassignment import claim, duplicates, group, manifests
+from workflows.keystoneroleassignment.decide import Request, decide
+from workflows.reconcile.decision import Act
+from workflows.reconcile.naming import ownership_labels
+from workflows.reconcile.observed import Body
+
+THEIRS = project_manifests(order("theirs"), PLANE)
+MEMBER = membership.Membership("ann", KeystoneUserStatus(), THEIRS, KeystoneProjectStatus(), THEIRS)
+REQUEST = Request(order=ORDER, role="member", children=CHILDREN, member=MEMBER, duplicate=None)
+ROLE = live(manifests.role(CHILDREN, "member"))
+USER = with_spec(live(REQUEST.joined["userID"]), managementPolicy="managed")
+PROJECT = with_spec(live(REQUEST.joined["projectID"]), managementPolicy="managed")
+ASSIGNMENT = found(live(REQUEST.assignment), roleID=ID, userID=ID, projectID=ID)
+GRANT = Grant(ID, ID, ID)
+GROUP = group.group_of({"group": {"name": "devs"}}, PLANE)
+
+
+def lease(grant: Grant = GRANT) -> Child:
+    return live(claim.taking(ORDER, CHILDREN, grant, seen())[0].body)
+
+
+def before_removal(*children: Child) -> Removing:
+    return claim.decide_before_removal(ORDER, CHILDREN, seen(*children))
+
+
+def sibling(name: str, *, role: str = "member", plane: str = "cp", is_deleted: bool = False, **status: Any) -> Body:
+    meta = {"name": name, "namespace": "team-a", "uid": name, "creationTimestamp": NOW.isoformat()}
+    if is_deleted:
+        meta["deletionTimestamp"] = NOW.isoformat()
+    spec = {"role": role, "controlPlaneRef": {"name": plane, "namespace": "openstack"}}
+    return {"metadata": meta, "spec": spec, "status": status}
+
+
+def test_role_is_granted_only_once_all_ids_are_known_and_claimed() -> None:
+    assert writes(decide(REQUEST, seen(ROLE, USER, PROJECT, lease()))) == [(Act.APPLY, "assignment")]
+    assert created(decide(REQUEST, seen(ROLE, USER, PROJECT))) == [lease()]
+    assert not decide(REQUEST, seen(ROLE, unreported(USER))).writes
+    assert not decide(REQUEST, seen(ROLE, unreported(USER), PROJECT)).writes
+
+
+def test_order_holds_one_claim_under_its_current_id() -> None:
+    former = lease(GRANT._replace(role=OTHER_ID))
+    assert deleted(claim.taking(ORDER, CHILDREN, GRANT, seen(former))) == [former.metadata.name]
+    (renaming,) = claim.taking(ORDER, CHILDREN, GRANT, seen(with_spec(lease(), holderIdentity="former")))
+    assert renaming.body == {"spec": {"holderIdentity": ORDER.workflow_id}}
+    assert not claim.own_leases(CHILDREN, seen(with_meta(former, labels=MARKS.labels)))
+    assert not claim.foreign_lease(CHILDREN, GRANT, seen(foreign(former)))
+
+
+def test_detached_assignment_does_not_claim_its_grant_again() -> None:
+    assert created(before_removal(ASSIGNMENT)) == [lease()]
+    assert before_removal(detached(ASSIGNMENT)) == Removing()
+    assert writes(decide(REQUEST, seen(ROLE, USER, PROJECT, detached(ASSIGNMENT)))) == [(Act.DELETE, "assignment")]
+
+
+def test_detaching_an_assignment_does_not_grant_the_role_again() -> None:
+    assert "cloudCredentialsRef" in claim.leaving_grant(CHILDREN, seen(ASSIGNMENT))[0].body["spec"]
+    assert "cloudCredentialsRef" not in claim.leaving_grant(CHILDREN, seen(deleting(ASSIGNMENT)))[0].body["spec"]
+
+
+def test_former_project_is_searched_only_for_the_same_role_and_actor() -> None:
+    former = GRANT._replace(project=OTHER_ID)
+    assert writes(before_removal(ASSIGNMENT, lease(former))) == [(Act.PATCH, "assignment")]
+    assert before_removal(ASSIGNMENT, lease()) == Removing()
+    for other in (lease(former._replace(role=OTHER_ID)), lease(former._replace(actor=OTHER_ID))):
+        assert deleted(before_removal(ASSIGNMENT, other)) == [other.metadata.name]
+
+
+def test_removal_of_an_unclaimed_assignment_waits_for_ids_that_can_still_come() -> None:
+    pending = unreported(ASSIGNMENT), unreported(ROLE), USER
+    assert before_removal(*pending, PROJECT).left
+    assert not before_removal(*pending, PROJECT, lease()).left
+    assert not before_removal(*pending).left
+    assert not before_removal(*pending, unreported(PROJECT, ABSENT)).left
+
+
+def test_grant_is_left_only_to_a_live_assignment_of_the_same_grant() -> None:
+    def is_shared(other: Child, own: Child = ASSIGNMENT) -> bool:
+        return duplicates.is_shared(ORDER, CHILDREN, {"theirs"}, seen(own, other))
+
+    other = with_meta(ASSIGNMENT, name="theirs", labels=THEIRS.marks.labels)
+    elsewhere = with_meta(other, labels=ownership_labels(order("theirs", cluster="edge-1")))
+    assert is_shared(other)
+    for unrelated in (deleting(other), detached(other), foreign(other), elsewhere, found(other, roleID=OTHER_ID)):
+        assert not is_shared(unrelated)
+    assert not is_shared(other, deleting(ASSIGNMENT))
+    assert not is_shared(unreported(other), unreported(ASSIGNMENT))
+    siblings = [sibling("staying"), sibling("leaving", is_deleted=True)]
+    assert duplicates.possible_sharers(inputs(role="member"), siblings) == {"staying"}
+
+
+def test_foreign_import_of_another_group_does_not_revoke_the_role() -> None:
+    other = imported(KORC_KEYSTONE_GROUP, "group", name="ops")
+    assert group.imports_another(GROUP, CHILDREN, seen(other))
+    assert not group.imports_another(GROUP, CHILDREN, seen(foreign(other)))
+
+
+def test_import_of_a_group_is_repeated_once_keystone_has_lost_it() -> None:
+    def repeats(*children: Child) -> list[str]:
+        return deleted(group.decide_group(GROUP, REQUEST.assignment, CHILDREN, seen(*children)))
+
+    domain = found(live(manifests.domain(CHILDREN, GROUP)), name="Default")
+    devs = found(live(manifests.group(CHILDREN, GROUP)), name="devs")
+    failing = unreported(ASSIGNMENT, retrying("Could not find group"))
+    assert repeats(reporting(domain, NOT_FOUND)) == ["domain"]
+    assert repeats(domain, reporting(devs, NOT_FOUND)) == ["group"]
+    assert repeats(domain, reporting(devs, succeeded(60)), failing) == ["group"]
+    assert not repeats(domain, devs, failing)
+
+
+def test_last_role_has_a_successor_only_in_a_live_duplicate_on_the_same_plane() -> None:
+    def is_last(**successor: Any) -> bool:
+        conditions = [{"type": "Ready"}, {"type": "AssignmentReady", "reason": membership.DUPLICATE_ROLE}]
+        orders = [sibling("old", is_deleted=True, roleID=ID), sibling("new", conditions=conditions, **successor)]
+        return membership.is_last_role("old", orders)
+
+    assert not is_last()
+    assert is_last(plane="other")
+    assert is_last(role="reader")
+    assert is_last(is_deleted=True)
+
+
+def test_referenced_order_must_be_ready_on_the_same_plane() -> None:
+    def is_usable(status: str = "True", reason: str = "", *, by_name: bool = False, **more: Any) -> bool:
+        project = sibling("atlas", conditions=[{"type": "ProjectReady", "status": status, "reason": reason}], **more)
+        return membership.check_reference("Ready", inputs(), "project", "atlas", [project], by_name=by_name) is None
+
+    assert is_usable()
+    assert is_usable("False", findings.CHANGED)
+    assert not is_usable("False", findings.CHANGED, by_name=True)
+    assert not is_usable("False", "ProjectCollision")
+    assert not is_usable(plane="other")
+    assert not is_usable(is_deleted=True)
