@@ -162,3 +162,8 @@ def deleted(result: Any) -> list[str]:
 def created(result: Any) -> list[Child]:
     """The children that a decision creates or applies, once K-ORC has reported them as Available."""
     return [live(write.body) for write in result.writes if write.act in (Act.CREATE, Act.APPLY)]
+
+
+def synced(body: Body, status: str = "True", message: str = "") -> Child:
+    """The child of a manifest, with the `Ready` condition of a controller other than K-ORC."""
+    return reporting(live(body), (condition("Ready", status, message=message),), observed_generation=3)

@@ -1,0 +1,172 @@
+"""Which objects count as an order's own, and which orders and ControlPlanes may be reconciled."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+import pytest
+
+from tests.support.things import NOW, condition, plane
+from tests.unit.workflows.guards.objects import (
+    CHILDREN,
+    ID,
+    MARKS,
+    NOT_FOUND,
+    ORDER,
+    PLANE,
+    ago,
+    annotated,
+    deleted,
+    deleting,
+    foreign,
+    inputs,
+    live,
+    managed,
+    reporting,
+    secret,
+    seen,
+    synced,
+    unreported,
+    with_data,
+    with_meta,
+    with_spec,
+    with_status,
+)
+from workflows.api import lockout, probed
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_USER, PUSH_SECRET, SECRET
+from workflows.api.meta import Meta
+from workflows.children.removal import SWEPT_WITH, decide_removal
+from workflows.controlplane import rivals
+from workflows.declaration import owners
+from workflows.delivery import backup, removal, store
+from workflows.keystone import declared, korc
+from workflows.keystoneuser import manifests as user
+from workflows.reconcile.naming import CLAIMS, GRANT, order_named
+from workflows.reconcile.observed import Body, Key
+from workflows.registry import REGISTRY
+
+LOCKOUT = lockout.Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW)
+PUSH = with_spec(synced(CHILDREN.child(PUSH_SECRET, "backup")), deletionPolicy="Delete")
+
+
+def test_marks_without_labels_or_an_owner_match_nothing() -> None:
+    assert not MARKS.delivered(Meta(name="any"))
+    assert not MARKS.controls(Meta(name="any", owner_references=({"controller": True, "uid": ""},)))
+    assert replace(MARKS, also=((SECRET, "any"),)).own(Meta(name="any", labels=MARKS.labels))
+
+
+@pytest.mark.parametrize("missing", MARKS.labels)
+def test_incomplete_labels_name_no_order(missing: str) -> None:
+    assert order_named(ORDER.kind, {label: value for label, value in MARKS.labels.items() if label != missing}) is None
+
+
+def test_secret_outside_the_planes_namespace_is_no_generation() -> None:
+    password = secret("password-v1")
+    assert CHILDREN.generations(SECRET, "password-v", seen(password))
+    assert not CHILDREN.generations(SECRET, "password-v", seen(with_meta(password, namespace="team-a")))
+
+
+def test_annotation_does_not_sweep_an_object_of_another_api_group() -> None:
+    assert not decide_removal(
+        (declared.USERS,), MARKS, PLANE, seen(annotated(secret("any"), {SWEPT_WITH: "User"}))
+    ).left
+
+
+def test_only_a_current_success_of_korc_counts() -> None:
+    child = managed(KORC_USER, "user")
+    unavailable = reporting(child, (condition("Available", "False", since=NOW),))
+    assert not korc.up_to_date(unavailable)
+    assert not korc.available(unavailable)
+    assert not korc.just_fetched(unavailable, NOW)
+    assert not korc.just_fetched(unreported(child), NOW)
+    by_id = with_spec(child, **{"import": {"id": ID}})
+    assert korc.read_probe(unreported(by_id)) is korc.read_probe(reporting(by_id, NOT_FOUND)) is korc.Probe.PENDING
+
+
+def test_only_the_orders_own_push_secret_is_given_up() -> None:
+    assert removal.overdue_pushes(MARKS, seen(deleting(PUSH)), timedelta())
+    assert not removal.overdue_pushes(MARKS, seen(foreign(deleting(PUSH))), timedelta())
+
+
+def test_backup_is_deleted_with_its_push_secret_unless_the_store_was_released() -> None:
+    keeping = with_spec(PUSH, deletionPolicy="None")
+    assert store.release(PUSH)
+    assert store.release(deleting(PUSH)) == store.release(keeping) == ()
+    assert not store.is_released(keeping)
+    released = seen(annotated(keeping, {store.RELEASED: "true"}))
+    assert not deleted(decide_removal((removal.BACKUPS,), MARKS, PLANE, released))
+    assert deleted(decide_removal((removal.BACKUPS,), MARKS, None, released))
+
+
+def test_credential_is_delivered_only_from_the_orders_own_source_and_after_its_backup() -> None:
+    content = dict.fromkeys(user.LAYOUT.keys, "x")
+    delivery = backup.Delivery(layout=user.LAYOUT, inputs=inputs(), children=CHILDREN, content=content, deadline=ago(1))
+    source = with_data(live(delivery.source), content)
+    assert not backup.decide_delivery(delivery, seen(foreign(source))).writes
+    assert not backup.decide_delivery(delivery, seen(deleting(source))).writes
+    (push,) = backup.decide_delivery(delivery, seen(source)).writes
+    for status, expected in (("True", [Key.of(delivery.delivered)]), ("False", [])):
+        pushed = with_status(synced(push.body, status), synced_resource_version="2")
+        assert [write.key for write in backup.decide_delivery(delivery, seen(source, pushed)).writes] == expected
+
+
+def test_user_order_holds_a_claim_only_once_it_has_a_user() -> None:
+    assert user.reported_claim(ORDER, inputs(status={"userID": ID}).order, PLANE)
+    assert not user.reported_claim(ORDER, inputs().order, PLANE)
+
+
+def test_lockout_applies_to_its_namespace_until_this_request_is_undone() -> None:
+    def with_report(requested: datetime) -> lockout.Lockout:
+        lease = LOCKOUT.lease()
+        lease["metadata"]["annotations"][lockout.REPORT] = lockout.Report(
+            requested=requested, phase="Restored", entered=NOW
+        ).text
+        return lockout.Lockout.of(lease)
+
+    assert with_report(ago(60)).revokes("openstack", "team-a", "")
+    assert not with_report(NOW).revokes("openstack", "team-a", "")
+    assert not LOCKOUT.revokes("openstack", "team-b", "")
+    assert LOCKOUT.model_copy(update={"projects": {"KeystoneProject/atlas/1"}}).covers_projects
+
+
+def test_lockout_finds_orders_by_their_children_and_follows_a_renamed_cluster() -> None:
+    def names(*claims: Body) -> list[str]:
+        return [
+            ref.name for ref in owners.owners(REGISTRY[ORDER.kind], LOCKOUT, [child, unlabeled], [*claims, unlabeled])
+        ]
+
+    child, unlabeled = {"metadata": {"labels": MARKS.labels}}, {"metadata": {"labels": {}}}
+    moved = {**child, "spec": {"holderIdentity": f"{ORDER.workflow_id}@edge-1"}}
+    assert (
+        names()
+        == names(child)
+        == names({**moved, "metadata": {"labels": {**MARKS.labels, CLAIMS: GRANT}}})
+        == [ORDER.name]
+    )
+    assert names(moved) == []
+
+
+def test_admin_credential_counts_only_if_its_condition_is_true() -> None:
+    assert probed.is_true_for_spec(PLANE)
+    assert not probed.is_true_for_spec(plane(ready=False))
+    assert not probed.is_true_for_spec(ControlPlane(metadata=PLANE.metadata))
+
+
+@pytest.mark.parametrize("part", ["database", "messaging"])
+def test_plane_with_infrastructure_is_managed_unless_it_runs_a_keystone(part: str) -> None:
+    spec = {"infrastructure": {part: {}}}
+    assert rivals.is_servable({"metadata": {}, "spec": spec})
+    assert not rivals.is_servable({"metadata": {}, "spec": {**spec, "services": {"keystone": {}}}})
+
+
+def test_plane_yields_only_to_a_neighbor_that_uses_the_same_secret_or_connection() -> None:
+    meta = {"name": "older", "creationTimestamp": ago(60).isoformat()}
+    database = {"metadata": meta, "spec": {"infrastructure": {"database": {"clusterRef": {"name": "mariadb"}}}}}
+    external = {"metadata": meta, "spec": {"services": {"keystone": {"mode": "External"}}}}
+    assert rivals.duplicate(PLANE, [external])
+    assert rivals.duplicate(PLANE, [{"metadata": {**meta, "finalizers": [rivals.REFERENCE_FINALIZER]}}])
+    assert not rivals.duplicate(PLANE, [database])
+    assert rivals.duplicate_database(PLANE, [database])
+    assert not rivals.duplicate_database(PLANE, [external])

@@ -1,0 +1,137 @@
+"""A password is replaced when it must be, and only if clients can receive the next one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from tests.support.registration import account, registration
+from tests.support.things import NOW
+from tests.unit.workflows.guards.objects import (
+    LATCHED,
+    LOGIN_REJECTED,
+    REJECTED,
+    aged,
+    ago,
+    annotated,
+    declaring,
+    deleting,
+    foreign,
+    found,
+    inputs,
+    live,
+    reporting,
+    seen,
+    synced,
+    unreported,
+    with_data,
+)
+from workflows.api.child import Child
+from workflows.api.orders.keystoneservice import AccountStatus
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import korc
+from workflows.keystoneapplicationcredential.decide import password_state
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.accounts import rotation
+from workflows.keystoneservice.accounts.password import wanted_password
+from workflows.keystoneservice.delivering import delivery
+from workflows.logins import passwords, schedule
+from workflows.logins.login import PasswordState
+from workflows.reconcile.observed import Body, reference_to
+
+SERVICE = registration()
+OWN = SERVICE.children
+READY = ChildState(phase=Phase.READY)
+PASSWORD = with_data(live(passwords.secret(OWN, 1)), {"password": "one"})
+USER = found(live(manifests.user(SERVICE, account(), 1, "1")), appliedPasswordRef=PASSWORD.metadata.name)
+CHANGING = declaring(USER, passwordRef=OWN.name("password-v2"))
+REQUESTED = annotated(USER, {passwords.GENERATION: ""})
+DELIVERED = with_data(live(delivery.consumer(SERVICE.ref)), {"password": "one"})
+FETCH = synced(delivery.external_secret(SERVICE, "0" * 64, "1-a"))
+
+
+def wanted(*children: Child, sweeping: bool = False) -> int:
+    return wanted_password(
+        SERVICE, account(), AccountStatus(), seen(REQUESTED, PASSWORD, *children), sweeping=sweeping
+    ).generation
+
+
+def test_requested_rotation_waits_for_a_trial_fetch_only_if_clients_have_a_password_to_lose() -> None:
+    assert wanted(FETCH, DELIVERED) == wanted(DELIVERED) == wanted(FETCH, sweeping=True) == 1
+    assert wanted(FETCH) == wanted(foreign(FETCH), DELIVERED) == 2
+    assert wanted(FETCH, with_data(DELIVERED, {"password": "other"}).model_copy(update={"immutable": True})) == 2
+    assert wanted(FETCH, DELIVERED, found(REQUESTED, passwordExpiresAt=ago(1).isoformat())) == 2
+
+
+def test_scheduled_rotation_is_not_repeated_while_the_status_or_keystone_lags() -> None:
+    assert schedule.is_due(OWN, USER, NOW, 1, NOW)
+    assert not schedule.is_due(OWN, USER, NOW, None, NOW)
+    assert not schedule.is_due(OWN, CHANGING, NOW, 2, NOW)
+
+
+def test_scheduled_rotation_needs_a_running_schedule_and_no_pause() -> None:
+    scheduled, user = account(rotation={"mode": "Scheduled"}), aged(USER, 10**8)
+    status = AccountStatus(password_generation=1, next_password_rotation=NOW)
+    assert rotation.is_due(SERVICE, scheduled, status, user, NOW)
+    assert not rotation.is_due(replace(SERVICE, paused=True), scheduled, status, user, NOW)
+    assert not rotation.is_due(SERVICE, scheduled, AccountStatus(password_generation=1), user, NOW)
+
+
+def test_password_of_an_earlier_order_is_not_taken_over_unless_it_is_delivered() -> None:
+    def takes_over(*children: Child, user: ChildState = READY, applied: ChildState = READY) -> bool:
+        return bool(passwords.tidy_secrets(OWN, 1, user, applied, reference_to(DELIVERED), seen(*children)))
+
+    earlier, waiting = annotated(PASSWORD, {passwords.ORDER_UID: "uid-0"}), ChildState(phase=Phase.WAITING)
+    assert takes_over(earlier, DELIVERED)
+    assert not takes_over(earlier)
+    assert not takes_over(earlier, with_data(DELIVERED, {"password": "other"}))
+    assert not takes_over(deleting(PASSWORD))
+    assert not takes_over(PASSWORD, user=waiting)
+    assert not takes_over(PASSWORD, applied=waiting)
+
+
+def test_secret_never_gets_a_password_that_keystone_will_not_receive() -> None:
+    assert not passwords.needs_secret(READY, USER, READY)
+    assert not passwords.decide_secret(OWN, 1, USER, seen(deleting(with_data(PASSWORD, {})))).writes
+
+
+def test_old_password_counts_as_current_only_after_minutes_of_rejections() -> None:
+    def keeps_old(user: Child, age: float = 600) -> bool:
+        return passwords.keeps_refusing(OWN, user, seen(aged(PASSWORD, age), aged(live(passwords.secret(OWN, 2)), age)))
+
+    rejected = reporting(CHANGING, REJECTED)
+    assert keeps_old(rejected)
+    assert not keeps_old(rejected, age=10)
+    for user in (
+        CHANGING,
+        reporting(USER, REJECTED),
+        unreported(CHANGING, REJECTED),
+        found(rejected, passwordExpiresAt=ago(1).isoformat()),
+    ):
+        assert not keeps_old(user)
+
+
+def test_older_passwords_count_as_revoked_only_once_the_account_is_ready_without_credentials() -> None:
+    def revoked(ready: str, **more: Any) -> int:
+        conditions = [{"type": "CatalogReady", "status": "True"}, {"type": "AccountReady", "status": ready}]
+        return rotation.live_credential(
+            {}, {"account": {"passwordGeneration": 2, **more}, "conditions": conditions}
+        ).revoked
+
+    assert revoked("True") == 1
+    assert revoked("False") == revoked("True", applicationCredential={}) == 0
+
+
+def test_credential_knows_when_its_users_password_is_about_to_change() -> None:
+    def state(user: Child, status: Body | None = None, **spec: Any) -> PasswordState:
+        return password_state({"spec": inputs(**spec).order.spec, "status": status}, user, NOW)
+
+    assert state(USER, {"nextPasswordRotation": ago(-600)}) is PasswordState.CURRENT
+    assert state(USER, {"nextPasswordRotation": NOW}) is state(USER, passwordGeneration=2) is PasswordState.DUE
+    assert state(CHANGING) is PasswordState.CHANGING
+
+
+def test_rejected_password_is_not_retried_quickly_because_keystone_would_lock_the_user() -> None:
+    user = annotated(USER, {korc.UNLATCHED_AT: ago(90).isoformat()})
+    assert korc.unlatch_due(reporting(user, LATCHED), seen(resync_at=NOW))
+    assert not korc.unlatch_due(reporting(user, LOGIN_REJECTED), seen(resync_at=NOW))

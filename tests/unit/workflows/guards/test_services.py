@@ -1,0 +1,226 @@
+"""A KeystoneService and a KeystoneCatalogEntry change and delete only what they have created."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from tests.support.registration import account, catalog, registration
+from tests.support.things import ABSENT
+from tests.unit.workflows.guards.objects import (
+    CHILDREN,
+    ID,
+    MARKS,
+    NOT_FOUND,
+    ORDER,
+    OTHER_ID,
+    OUTDATED,
+    ago,
+    annotated,
+    created,
+    declaring,
+    deleting,
+    foreign,
+    imported,
+    key,
+    live,
+    managed,
+    reporting,
+    retrying,
+    seen,
+    unreported,
+    with_data,
+    with_meta,
+    with_status,
+    writes,
+)
+from workflows.api.child import Child
+from workflows.api.kinds import (
+    KORC_ENDPOINT,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_SERVICE,
+    KORC_USER,
+    SECRET,
+)
+from workflows.api.orders.keystoneservice import AccountStatus
+from workflows.children.removal import Removing
+from workflows.children.state import ChildState, Phase
+from workflows.keystone.services import endpoints
+from workflows.keystone.services.catalog import decide_endpoints, kept_endpoints
+from workflows.keystone.teardown.revocation import REVOKES
+from workflows.keystonecatalogentry import decide as catalog_entry
+from workflows.keystonecatalogentry import service_type
+from workflows.keystoneservice import identity, manifests, sweep, unserved
+from workflows.keystoneservice.accounts.account import decide_account
+from workflows.keystoneservice.accounts.roles import decide_roles
+from workflows.logins import passwords
+from workflows.reconcile.decision import Act
+
+OWNER = registration()
+CATALOG = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
+ENTRY = replace(manifests.entry(OWNER, CATALOG), children=CHILDREN)
+SERVICE = live(ENTRY.service)
+REGION = live(ENTRY.region)
+PLAIN_BODY = ENTRY.endpoint(ENTRY.endpoints[0])
+PLAIN = annotated(live(PLAIN_BODY), {"c5c3.io/keystone-id": ID})
+REGIONAL = with_status(live(ENTRY.regional_endpoint(ENTRY.endpoints[0])), id=OTHER_ID)
+ACCOUNT = account("member", create=True)
+USER = live(manifests.user(OWNER, ACCOUNT, 1, "1"))
+PROJECT = live(manifests.project(OWNER, ACCOUNT))
+
+
+def endpoint_writes(*children: Child, phase: Phase = Phase.READY, **entry: Any) -> list[tuple[Act, str]]:
+    states = decide_endpoints(replace(ENTRY, **entry), ChildState(phase=phase), seen(SERVICE, REGION, *children))
+    return [write for state in states for write in writes(state)]
+
+
+def test_endpoint_is_written_only_for_the_orders_own_named_service() -> None:
+    assert endpoint_writes() == [(Act.APPLY, "region-ep-public")]
+    assert not endpoint_writes(phase=Phase.WAITING)
+    assert not endpoint_writes(declaring(REGIONAL, url="https://old"), phase=Phase.COLLISION)
+    for obstacle in (foreign(SERVICE), declaring(SERVICE, name="c5c3-new-1"), unreported(REGION), deleting(REGION)):
+        assert not endpoint_writes(obstacle)
+
+
+def test_endpoint_is_probed_before_korc_could_adopt_it() -> None:
+    probing = [(Act.CREATE, "region-ep-public-search-probe")]
+    assert endpoint_writes(probes_new=True) == endpoint_writes(PLAIN) == probing
+    assert endpoint_writes(PLAIN, adopt=True) == [(Act.CREATE, "endpoint-public-probe")]
+    edited = declaring(PLAIN, url="https://old")
+    assert endpoints.could_adopt(PLAIN_BODY, seen(unreported(edited)))
+    assert not endpoints.could_adopt(PLAIN_BODY, seen(edited))
+    assert not endpoints.could_adopt(PLAIN_BODY, seen(deleting(unreported(edited))))
+    assert not endpoints.managed_endpoints(CHILDREN, seen(foreign(PLAIN), imported(KORC_ENDPOINT, "probe")))
+
+
+def test_endpoint_is_read_from_keystone_before_korc_is_woken() -> None:
+    for child in (
+        declaring(PLAIN, url="https://old"),
+        declaring(PLAIN, enabled=False),
+        reporting(PLAIN, NOT_FOUND),
+        reporting(PLAIN, retrying(since=ago(600))),
+    ):
+        assert writes(endpoints.decide_endpoint(PLAIN_BODY, CHILDREN, seen(child), {})) == [
+            (Act.CREATE, "endpoint-public-probe")
+        ]
+        assert not endpoints.decide_endpoint(PLAIN_BODY, CHILDREN, seen(foreign(child)), {}).writes
+
+
+def test_plain_endpoint_is_deleted_only_once_another_has_replaced_it() -> None:
+    name = PLAIN.metadata.name
+    assert name not in kept_endpoints(ENTRY, seen(PLAIN, REGIONAL))
+    assert name in kept_endpoints(ENTRY, seen(unreported(PLAIN), REGIONAL))
+    for successor in (deleting(REGIONAL), foreign(REGIONAL), with_status(REGIONAL, id=""), reporting(REGIONAL, ())):
+        assert name in kept_endpoints(ENTRY, seen(PLAIN, successor))
+
+
+def test_catalog_entry_deletes_only_its_own_probes_and_the_endpoints_of_its_service() -> None:
+    def touches(child: Child) -> bool:
+        order = catalog_entry.EntryOrder(ref=ORDER, entry=ENTRY, exclusive=None)
+        return any(
+            write.name.startswith(child.metadata.name)
+            for write in catalog_entry.decide(order, seen(SERVICE, child)).writes
+        )
+
+    probe, undeclared = imported(KORC_SERVICE, "type-1-probe"), with_meta(PLAIN, name=CHILDREN.name("endpoint-admin"))
+    assert touches(probe)
+    assert touches(undeclared)
+    assert not touches(foreign(probe))
+    assert not touches(managed(KORC_SERVICE, "type-1"))
+    assert not touches(declaring(undeclared, serviceRef="another"))
+
+
+def test_service_type_is_claimed_only_after_its_probe_has_found_nothing() -> None:
+    type_ = service_type.ServiceType(children=CHILDREN, declared="dns", names=("dns",))
+    (probe,) = created(service_type.decide_new(ORDER, type_, seen()))
+    proof = live(type_.proof)
+    assert writes(service_type.decide_new(ORDER, type_, seen(unreported(probe, ABSENT), proof))) == [
+        (Act.CLAIM, type_.claim)
+    ]
+    assert not service_type.decide_new(ORDER, type_, seen(unreported(probe), proof)).writes
+
+
+def test_user_is_not_updated_while_its_project_is_foreign() -> None:
+    def updates(project: Child) -> bool:
+        password = with_data(live(passwords.secret(OWNER.children, 1)), {"password": "x"})
+        state = seen(project, password, declaring(USER, name="c5c3-new-uid-1"))
+        return any(
+            write.key == key(USER)
+            for write in decide_account(OWNER, ACCOUNT, AccountStatus(), state, Removing()).writes
+        )
+
+    assert updates(PROJECT)
+    assert updates(reporting(PROJECT, OUTDATED))
+    assert not updates(foreign(PROJECT))
+
+
+def test_lost_status_does_not_hide_application_credentials_from_their_removal() -> None:
+    state = seen(PROJECT, USER, live(OWNER.children.child(SECRET, "mint-cloud")))
+    assert (
+        "applicationCredential" in decide_account(OWNER, ACCOUNT, AccountStatus(), state, Removing()).fields["account"]
+    )
+
+
+def test_role_is_not_granted_while_an_own_revocation_could_take_it_away() -> None:
+    def grants(*children: Child) -> bool:
+        states = decide_roles(
+            OWNER, ACCOUNT, seen(USER, PROJECT, live(manifests.role_import(OWNER, "member")), *children)
+        )
+        return any(state.writes for state in states)
+
+    role, other = live(manifests.role_import(OWNER, "Member")), live(manifests.assignment(OWNER, "Member"))
+    assert grants(role, foreign(other))
+    assert grants(other)
+    assert not grants(role, other)
+    assert not grants(live(OWNER.children.child(KORC_ROLE, "assign-old-probe", {REVOKES: "{}"})))
+
+
+def test_children_that_no_spec_would_create_are_not_swept() -> None:
+    for child in (
+        managed(KORC_ROLE, "role-member"),
+        managed(KORC_USER, "second-user"),
+        declaring(PLAIN, serviceRef="another"),
+        managed(KORC_ROLE_ASSIGNMENT, "assign-member", groupRef="devs"),
+    ):
+        assert unserved.children(MARKS, seen(child)) == [child]
+        assert unserved.children(MARKS, seen(foreign(child))) == []
+
+
+def test_unknown_child_is_swept_only_with_an_own_resource_that_it_refers_to() -> None:
+    def is_kept(project: Child) -> bool:
+        unknown = managed(KORC_ROLE_ASSIGNMENT, "extra", projectRef=project.metadata.name)
+        return unknown.metadata.name in sweep.unknown_to_keep(MARKS, seen(unknown, project), lambda _: False, ())
+
+    assert not is_kept(managed(KORC_PROJECT, "project"))
+    assert is_kept(foreign(managed(KORC_PROJECT, "project")))
+    assert is_kept(imported(KORC_PROJECT, "project"))
+
+
+def test_service_is_replaced_only_if_it_was_claimed_for_another_name() -> None:
+    def is_replaced(name: str, *claims: str) -> bool:
+        return bool(
+            identity.former_identity(
+                OWNER, CATALOG, seen(declaring(live(entry.service), name=name)), frozenset(claims)
+            ).names
+        )
+
+    entry = manifests.entry(OWNER, CATALOG)
+    assert is_replaced("c5c3-new-1")
+    assert is_replaced("old", replace(entry, name="old").claim, entry.claim)
+    assert not is_replaced("c5c3-new-1", entry.claim)
+
+
+def test_account_is_replaced_only_as_far_as_its_claims_show_another_identity() -> None:
+    def replaced(wanted: Any, *claims: str, user: Child = USER) -> frozenset[str]:
+        return identity.former_identity(OWNER, wanted, seen(user, PROJECT), frozenset(claims)).names
+
+    held = manifests.user_claim(OWNER, ACCOUNT)
+    moved = account(create=True, domainName="Other")
+    assert replaced(moved, held) == {USER.metadata.name, PROJECT.metadata.name}
+    assert not replaced(moved, held, manifests.user_claim(OWNER, moved))
+    assert replaced(account(create=True, domainName="Default", userName="new"), held) == {USER.metadata.name}
+    assert replaced(ACCOUNT, user=declaring(USER, name="c5c3-new-1")) == {USER.metadata.name}
+    renamed = account(create=True, project="new")
+    assert not replaced(renamed, held, manifests.project_claim(OWNER, renamed))

@@ -1,0 +1,236 @@
+"""A vhost follows its deletion policy, and a broker user is deleted once it is revoked or provably unused."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from tests.support.things import condition
+from tests.unit.workflows.guards.objects import (
+    CHILDREN,
+    ORDER,
+    PLANE,
+    ago,
+    annotated,
+    created,
+    deleted,
+    deleting,
+    foreign,
+    live,
+    reporting,
+    secret,
+    seen,
+    synced,
+    unreported,
+    with_meta,
+    with_spec,
+    with_status,
+    writes,
+)
+from workflows.api.child import Child
+from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
+from workflows.api.rotation import CredentialStatus, Schedule
+from workflows.children.manifests import REVOKED, Manifests
+from workflows.children.removal import Removing
+from workflows.delivery.address import Address
+from workflows.rabbitmqvhost import provision, reasons, removal, repair, topology
+from workflows.rabbitmqvhost.bus import Answers, LoginResult, LoginState
+from workflows.rabbitmqvhost.cluster import Bus
+from workflows.rabbitmqvhost.topology import MADE_FOR, STRAY, TAG, Topology
+from workflows.rabbitmqvhost.users import UNUSED_SINCE, Users, UserTerms
+from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.observed import Body, fingerprint, reference
+
+TOPOLOGY = Topology(CHILDREN, "rabbitmq")
+VHOST = synced(TOPOLOGY.new_vhost({}))
+DROPPING = with_spec(VHOST, deletionPolicy="delete")
+USER = {number: synced(TOPOLOGY.user(number)) for number in (1, 2, 3)}
+PERMISSION = {number: synced(TOPOLOGY.permission(number)) for number in USER}
+PASSWORD = {number: secret(f"password-v{number}", {"password": "x"}) for number in USER}
+ANSWERS = Answers(tags=frozenset({TAG}), logins=dict.fromkeys(USER, LoginResult(LoginState.OPEN)))
+UNTAGGED = Answers(tags=frozenset())
+NONE = CredentialStatus()
+SECOND = CredentialStatus(generation=2, id=TOPOLOGY.user_name(2))
+UNUSED = annotated(PERMISSION[1], {UNUSED_SINCE: ago(700).isoformat()})
+
+
+def generation(number: int) -> tuple[Child, ...]:
+    return USER[number], PERMISSION[number], PASSWORD[number]
+
+
+def delivered(number: int) -> Child:
+    return secret("delivered", {"username": fingerprint(TOPOLOGY.user_name(number).encode())})
+
+
+def terms(*, ready_for: float = 900, replicas: int = 1, declared: int = 1, **answers: Any) -> UserTerms:
+    ready = (condition("AllReplicasReady", "True", since=ago(ready_for)),)
+    cluster = with_spec(reporting(live(reference(RABBITMQ_CLUSTER, "openstack", "rabbitmq")), ready), replicas=replicas)
+    return UserTerms(
+        children=CHILDREN,
+        delivered=CHILDREN.child(SECRET, "delivered"),
+        schedule=Schedule(),
+        declared=declared,
+        topology=TOPOLOGY,
+        bus=Bus(cluster, Address(host="rabbitmq.openstack.svc", port=5672)),
+        answers=replace(ANSWERS, **answers),
+    )
+
+
+def users(*children: Child, status: CredentialStatus = SECOND, **more: Any) -> Users:
+    return Users(terms(**more), status, seen(VHOST, *generation(2), *children))
+
+
+def decide(status: CredentialStatus, *children: Child, retains: bool = False, **more: Any) -> Decision:
+    return provision.decide(terms(**more), status, seen(*children), retains=retains)
+
+
+def remove(
+    *children: Child, drop: bool, answers: Answers | None = ANSWERS, served: bool = True, **more: Any
+) -> Removing:
+    return removal.decide_vhost(TOPOLOGY, answers, seen(*children, **more), drop=drop, served=served)
+
+
+def test_untagged_vhost_is_adopted_only_if_it_has_a_user_of_the_order() -> None:
+    assert decide(NONE, tags=frozenset()).verdict.reason == reasons.COLLISION
+    assert writes(decide(NONE, tags=frozenset(), permitted=frozenset({1}))) == [(Act.CREATE, "vhost")]
+    assert writes(decide(NONE, VHOST, tags=frozenset())) == [(Act.CREATE, "password-v1")]
+
+
+def test_vhost_is_retained_until_its_order_is_deleted() -> None:
+    assert created(decide(NONE))[0].spec == VHOST.spec
+    assert created(decide(NONE, DROPPING, retains=True))[0].spec["deletionPolicy"] == "retain"
+
+
+@pytest.mark.parametrize("outage", [{"error": "timeout"}, {"replicas": 0}])
+def test_nothing_is_created_or_deleted_while_the_broker_cannot_answer(outage: Body) -> None:
+    children = VHOST, *generation(2), USER[1]
+    assert deleted(decide(SECOND, *children)) == ["user-v1"]
+    assert not decide(SECOND, *children, declared=3, **outage).writes
+    assert not decide(NONE, **outage).writes
+
+
+def test_users_are_not_touched_beside_a_foreign_vhost_and_not_created_before_their_own() -> None:
+    assert not decide(SECOND, foreign(VHOST), *generation(2), USER[1]).writes
+    assert not decide(SECOND, unreported(VHOST), *generation(2), declared=3).writes
+
+
+def test_generation_without_its_password_is_deleted_and_not_refilled() -> None:
+    assert writes(decide(NONE, VHOST, USER[1])) == [(Act.DELETE, "user-v1")]
+    assert writes(decide(NONE, VHOST, secret("password-v1"))) == [(Act.DELETE, "password-v1")]
+    assert not decide(NONE, VHOST, foreign(PASSWORD[1])).writes
+
+
+def test_edited_permission_is_restored() -> None:
+    edited = with_spec(PERMISSION[2], vhost="another")
+    assert writes(decide(SECOND, VHOST, *generation(2), edited)) == [(Act.APPLY, "permission-v2")]
+
+
+def test_damaged_or_restored_generation_is_replaced() -> None:
+    assert users().wanted == 2
+    for damaged in (deleting(USER[2]), deleting(PERMISSION[2]), secret("password-v2")):
+        assert users(damaged).wanted == 3
+        assert not decide(SECOND, VHOST, *generation(2), damaged).verdict.status
+    assert users(annotated(USER[2], {MADE_FOR: "uid-0"})).wanted == 3
+    assert users(declared=3, permitted=frozenset({3})).wanted == 4
+
+
+def test_users_without_children_are_kept_only_between_a_restore_and_the_next_delivery() -> None:
+    from_backup, permitted = annotated(USER[2], {MADE_FOR: "uid-0"}), frozenset({1, 2, 4})
+    assert users(from_backup, permitted=permitted).newer_than_backup == {4}
+    assert not users(permitted=permitted).newer_than_backup
+    assert not users(from_backup, *generation(3), delivered(3), permitted=permitted).newer_than_backup
+    assert users(from_backup).deserves_grace(2)
+    assert users(from_backup, *generation(3), permitted=permitted).deserves_grace(3)
+
+
+def test_old_user_is_deleted_only_after_two_reliable_checks_without_a_connection() -> None:
+    assert not users(USER[1], UNUSED).old_users[1].keep
+    for doubt in ({"connected": frozenset({1})}, {"error": "timeout"}, {"ready_for": 60}):
+        assert users(USER[1], UNUSED, **doubt).old_users[1].keep
+    assert not users(*generation(1), ready_for=10).old_users[1].writes
+    assert not users(*generation(1), *generation(3), delivered(1)).old_users
+    without_grace = replace(terms(), schedule=Schedule(grace_period=timedelta()))
+    assert not Users(without_grace, SECOND, seen(*generation(1))).old_users[1].keep
+
+
+def test_connected_user_is_deleted_if_it_is_revoked_or_cut_off() -> None:
+    def keeps(*children: Child, **more: Any) -> bool:
+        return users(*generation(1), *children, connected=frozenset({1}), **more).old_users[1].keep
+
+    assert keeps(declared=3)
+    assert keeps(declared=2, status=CredentialStatus(generation=3, previous_generation=2, previous_delete_at=ago(-60)))
+    assert not keeps(declared=2)
+    assert not keeps(annotated(VHOST, {REVOKED: "1"}))
+    assert not keeps(deleting(PERMISSION[1]))
+
+
+def test_revocation_is_reported_only_once_the_broker_confirms_it() -> None:
+    revoking = annotated(VHOST, {REVOKED: "1"})
+    assert users(revoking).with_revocation_confirmed().status.revoked_generation == 1
+    for doubt in ({"error": "timeout"}, {"replicas": 0}, {"permitted": frozenset({1})}):
+        assert not users(revoking, **doubt).with_revocation_confirmed().status.revoked_generation
+
+
+def test_lost_permission_is_granted_again_only_to_an_intact_older_user() -> None:
+    assert repair.broken_older_users(users(*generation(1)), {1, 2}) == [1]
+    for state in (
+        users(*generation(1), error="timeout"),
+        users(*generation(1), deleting(USER[1])),
+        users(USER[1], PERMISSION[1]),
+    ):
+        assert not repair.broken_older_users(state, {1, 2})
+
+
+def test_another_orders_user_and_vhost_are_not_taken_for_the_orders_own() -> None:
+    assert TOPOLOGY.generation_of(TOPOLOGY.user_name(2)) == 2
+    assert TOPOLOGY.generation_of("other-0123abcd-v2") == 0
+    own = Topology(Manifests(topology.marks(ORDER.model_copy(update={"kind": "RabbitMQVhost"}), ""), PLANE), "rabbitmq")
+    assert not removal.belongs_to_another_order(own, seen(live(own.vhost())))
+
+
+def test_stray_user_is_deleted_once_it_is_declared_and_before_its_secret() -> None:
+    def deletes(*children: Child) -> list[Kind]:
+        return [
+            write.kind
+            for write in removal.decide_users(TOPOLOGY, (), ANSWERS, seen(secret("stray-v1"), *children)).writes
+        ]
+
+    stray = synced(TOPOLOGY.user(1, STRAY))
+    assert deletes(unreported(stray)) == deletes(with_status(stray, observed_generation=2)) == []
+    assert deletes(stray) == [BROKER_USER]
+    assert deletes() == [SECRET]
+
+
+def test_vhost_without_its_child_is_dropped_only_if_it_is_the_orders_and_the_policy_is_delete() -> None:
+    assert created(remove(drop=True))[0].spec == DROPPING.spec
+    assert not remove(drop=False).writes
+    assert not remove(drop=True, served=False).writes
+    assert not remove(drop=True, answers=UNTAGGED).writes
+    assert not remove(drop=True, answers=None).writes
+    assert not remove(drop=True, unserved={BROKER_VHOST}).writes
+    assert not remove(foreign(VHOST), drop=True).writes
+
+
+def test_lost_child_is_recreated_only_while_a_user_shows_that_the_vhost_is_the_orders() -> None:
+    in_use = replace(ANSWERS, permitted=frozenset({1}))
+    assert removal.decide_lost_vhost(TOPOLOGY, in_use, seen())
+    assert not removal.decide_lost_vhost(TOPOLOGY, ANSWERS, seen())
+    assert not removal.decide_lost_vhost(TOPOLOGY, in_use, seen(unserved={BROKER_VHOST}))
+
+
+def test_child_is_deleted_only_once_the_operator_will_apply_the_policy() -> None:
+    assert deleted(remove(DROPPING, drop=True, answers=replace(ANSWERS, protected=True)))
+    assert not remove(with_meta(DROPPING, finalizers=()), drop=True).writes
+    assert deleted(remove(VHOST, drop=False, answers=UNTAGGED))
+    assert not remove(unreported(VHOST), drop=False, answers=UNTAGGED).writes
+    for answers in (ANSWERS, None):
+        assert deleted(remove(with_spec(unreported(VHOST), tags=[]), drop=False, answers=answers))
+
+
+def test_child_that_is_being_deleted_can_only_be_changed_to_retain() -> None:
+    assert not remove(deleting(VHOST), drop=True).writes
+    (change,) = remove(deleting(with_spec(DROPPING, tags=[])), drop=False, answers=UNTAGGED).writes
+    assert change.body == {"spec": {"deletionPolicy": "retain"}}
