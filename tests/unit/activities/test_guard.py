@@ -23,7 +23,7 @@ from activities.projection.errors import Moved
 from activities.projection.guard import WriteGuard
 from tests.support import clock
 from tests.support.runner import Runner
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import PAUSED, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import STEP_DEADLINE, OrderSeen, StepInput
@@ -163,3 +163,20 @@ async def test_step_for_an_earlier_rotate_now_writes_nothing(request_now, is_obs
     with pytest.raises(Moved, match="newer request") if is_obsolete else nullcontext():
         await (await runner._writing(revoking)).guard.check()
     await (await runner._writing(usual)).guard.check()
+
+
+@pytest.mark.parametrize("is_deleted", [True, False])
+async def test_step_writes_nothing_for_a_deleted_order_and_a_removal_nothing_for_a_live_one(is_deleted: bool) -> None:
+    cluster = OrderAndPlane(None, deleting=is_deleted)
+    cluster._order["metadata"]["generation"] = 2 if is_deleted else 1
+    ref = inputs("KeystoneService").ref
+    guard = partial(WriteGuard, cluster, KEYSTONE_SERVICE, ref, "u", generation=1, begun=time.monotonic())
+    await guard(deleting=is_deleted).check()
+    with pytest.raises(Moved):
+        await guard(deleting=not is_deleted).check()
+
+
+async def test_retried_removal_writes_nothing_once_the_plane_is_paused() -> None:
+    paused = {**_ASSIGNED, "metadata": {**_ASSIGNED["metadata"], "annotations": {PAUSED: "true"}}}
+    with pytest.raises(Moved, match="paused"):
+        await lifted("MariaDBDatabase", paused, deleting=True)

@@ -20,7 +20,7 @@ from workflows.api.openbao import CLIENT
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase.delivery import live_credential
-from workflows.mariadbdatabase.manifests import SCHEMA_KEY
+from workflows.mariadbdatabase.manifests import SCHEMA_KEY, credentials_name
 
 KNOWN: dict[str, Sequence[str]] = {
     "a schema that was made while mariadb-operator held the Database": (
@@ -383,3 +383,83 @@ async def test_many_values_of_the_refresh_annotation_make_one_user_now_and_one_a
     assert "is served again at" in (await story.world.conditions(story.ref("one")))["DatabaseReady"]["message"]
     await story.rests()
     assert len(story.mariadb.users) == 3
+
+
+@in_memory(Databases)
+async def test_deletion_leaves_a_foreign_secret_with_the_name_of_the_fetched_one(story):
+    name = credentials_name(story.ref("one"))
+    await story.admin.create(SECRET, {"metadata": {"name": name, "namespace": story.plane}})
+    await story.is_placed("one")
+    await story.world.inputs(story.ref("one"))
+    await story.delete("one")
+    await story.turns(3)
+    assert await story.find("one") is None
+    assert await story.admin.get(SECRET, story.plane, name)
+
+
+@in_memory(Databases)
+async def test_deletion_of_an_order_that_never_had_users_locks_no_user(story):
+    story.mariadb.users["v-kubernetes-order.earlier"] = (SCHEMA, "another tenant")
+    await story.ordering.certificate()
+    await story.is_placed("one")
+    await story.world.inputs(story.ref("one"))
+    await story.delete("one")
+    await story.turns(3)
+    assert await story.find("one") is None
+    assert list(story.mariadb.users) == ["v-kubernetes-order.earlier"]
+
+
+@pytest.mark.parametrize("has_plane", [True, False])
+@in_memory(Databases)
+async def test_name_stays_claimed_if_the_drop_fails(story, has_plane):
+    await place(story)
+    (claim,) = await story.world.leases()
+    story.mariadb.schemas[SCHEMA].held = True
+    if not has_plane:
+        await story.world.delete_plane()
+    await story.delete("one")
+    await story.turns(3)
+    lease = await story.admin.get(LEASE, story.plane, claim["metadata"]["name"])
+    assert ("c5c3.io/mariadbdatabase-name" in lease["metadata"]["labels"]) is has_plane
+
+
+@in_memory(Databases)
+async def test_name_of_an_unkeyed_schema_stays_claimed_until_its_database_is_gone(story):
+    await place(story)
+    (claim,) = await story.world.leases()
+    where = (LEASE, story.plane, claim["metadata"]["name"])
+    await story.admin.patch(*where, {"metadata": {"labels": {SCHEMA_KEY: None}}})
+    await story.replica_stops()
+    await story.delete("one")
+    await story.turns(3)
+    assert await story.admin.get(*where)
+    await story.replica_is_back()
+    await story.turns(3)
+    await story.nothing_is_left()
+
+
+@in_memory(Databases)
+async def test_order_in_use_gets_its_role_back_although_its_schema_has_lost_the_key(story):
+    await place(story)
+    story.mariadb.schemas[SCHEMA].comment = ""
+    story.mariadb.schemas[SCHEMA].tables = 1
+    story.engine.roles.clear()
+    await story.world.reconcile(story.ref("one"))
+    assert story.engine.roles
+    assert ready(await story.find("one"))
+
+
+@in_memory(Databases)
+async def test_undo_does_not_wait_for_openbao_but_a_lockout_does(story):
+    await place(story)
+    await story.openbao_stops()
+    lockout = LockedOut(story)
+    assert [access.pending for access in await lockout.take(1)] == [True]
+    assert [access.final for access in await lockout.give_back(1)] == [True]
+
+
+@in_memory(Databases)
+async def test_undo_waits_for_users_that_the_lockout_could_not_drop_yet(story):
+    await place(story)
+    await story.certificate_is_lost("3000")
+    assert [access.pending for access in await LockedOut(story).give_back(1)] == [True]

@@ -18,7 +18,7 @@ from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
 from tests.unit.stories.test_leaks import rotate_now
-from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET
+from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -444,3 +444,61 @@ async def test_deleting_a_refused_order_with_the_same_hash_leaves_the_other_orde
 @pytest.mark.parametrize("kind", ["RabbitMQVhost", "MariaDBDatabase"])
 def test_rotate_now_mentions_no_keystone_for_a_kind_without_tokens(kind):
     assert "Keystone" not in REGISTRY[kind].credential({}, {}).caveat
+
+
+async def delete_broker(story):
+    live = await story.admin.get(RABBITMQ_CLUSTER, story.plane, "rabbitmq")
+    await story.admin.delete(RABBITMQ_CLUSTER, story.plane, "rabbitmq", live["metadata"]["uid"])
+
+
+async def delete_admin_secret(story):
+    live = await story.admin.get(SECRET, story.plane, "rabbitmq-default-user")
+    await story.admin.delete(SECRET, story.plane, "rabbitmq-default-user", live["metadata"]["uid"])
+
+
+@pytest.mark.parametrize(("is_gone", "names_another"), [(True, True), (True, False), (False, True)])
+@story_test
+async def test_children_are_replaced_only_if_their_broker_is_gone_and_the_plane_names_another(
+    story, is_gone, names_another
+):
+    await served(story)
+    await (delete_broker(story) if is_gone else delete_admin_secret(story))
+    if names_another:
+        await story.edit_plane(infrastructure={"messaging": {"clusterRef": {"name": "another"}}})
+    await story.world.reconcile(story.one)
+    assert ("deletionTimestamp" in (await story.child("BrokerUser"))["metadata"]) is (is_gone and names_another)
+
+
+@pytest.mark.parametrize("outage", ["silent", "unavailable"])
+@story_test
+async def test_deletion_removes_no_user_for_as_long_as_the_broker_cannot_confirm_it(story, outage):
+    await served(story)
+    story.broker.up = outage != "silent"
+    await story.report(outage != "unavailable")
+    await story.status_is_lost()
+    await story.delete("one")
+    await story.turns(3, 400)
+    assert await story.find("one")
+    assert "deletionTimestamp" not in (await story.child("BrokerUser"))["metadata"]
+
+
+@pytest.mark.parametrize("gone", ["broker", "plane", "plane and admin"])
+@story_test
+async def test_users_are_deleted_unconfirmed_once_the_broker_or_the_plane_is_gone(story, gone):
+    await served(story)
+    await story.broker_stops()
+    await (delete_broker(story) if gone == "broker" else story.world.delete_plane())
+    if gone == "plane and admin":
+        await delete_admin_secret(story)
+    await story.delete("one")
+    await story.world.torn_down(story.one)
+    assert "deletionTimestamp" in (await story.child("BrokerUser"))["metadata"]
+
+
+@story_test
+async def test_lockout_does_not_recreate_a_lost_vhost_child(story):
+    await served(story)
+    await story.child_is_deleted("Vhost")
+    await story.operator.turn()
+    await LockedOut(story).take()
+    assert (story.users(), await story.child("Vhost")) == ([], None)

@@ -1,0 +1,141 @@
+"""The removal of a MariaDBDatabase drops only its own schema, and changes only its own claim."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import nullcontext, suppress
+from dataclasses import replace
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import AsyncMock
+
+import pytest
+
+from activities.clients.errors import OpenBaoError
+from activities.kinds.mariadbdatabase import revocation, schema, unrevoked
+from activities.kinds.mariadbdatabase.context import DatabaseContext, reissuing_untrusted_certificate
+from activities.kinds.mariadbdatabase.servers import Servers
+from activities.projection import claims
+from tests.support import clock
+from tests.unit.activities.guards.steps import context, has_written, put, writes_only_under_guard
+from tests.unit.workflows.test_database import plane
+from workflows.api.kinds import LEASE, MARIADB_DATABASE, SECRET
+from workflows.api.openbao import CLIENT
+from workflows.mariadbdatabase import manifests
+from workflows.mariadbdatabase.removal import Fate
+from workflows.mariadbdatabase.users import Users
+from workflows.reconcile.observed import reference
+
+
+def database_context(**order: Any) -> DatabaseContext:
+    return DatabaseContext.of(context(MARIADB_DATABASE, over=plane(), **order))
+
+
+async def drop(fate: Fate, *results: object, had_database: bool = True, **order: Any) -> Fate:
+    """Drops the schema on a server that gives these results to the SQL scripts, and expects no further script."""
+    session = SimpleNamespace(run=AsyncMock(side_effect=results))
+    ctx = replace(database_context(**order), openbao=SimpleNamespace(session=lambda *_: nullcontext(session)))
+    await put(ctx, manifests.mariadb(ctx.order))
+    leaving = schema.LeavingSchema(
+        cluster=ctx.management,
+        namespace="openstack",
+        mariadb="mariadb",
+        claim_name="claim",
+        key="key",
+        had_database=had_database,
+        fate=fate,
+        servers=Servers(ctx),
+    )
+    outcome = await schema.drop_schema(ctx, ctx.bao, leaving)
+    assert session.run.await_count == len(results)
+    return outcome
+
+
+def not_onboarded() -> OpenBaoError:
+    return OpenBaoError("the connection allows no such role", 500, closed=True)
+
+
+@clock.virtual
+async def test_schema_without_the_key_is_dropped_only_if_the_order_had_it_and_asks_for_the_deletion() -> None:
+    assert await drop(Fate.DROP, False, False) is Fate.RELEASED
+    assert await drop(Fate.DROP, False, had_database=False) is Fate.RELEASED
+    assert await drop(Fate.DROP_IF_EMPTY, False, False) is Fate.RELEASED
+    assert await drop(Fate.DROP_IF_EMPTY, False, True) is Fate.KEPT
+
+
+@clock.virtual
+async def test_locked_users_are_dropped_after_a_schema_that_was_in_use() -> None:
+    assert await drop(Fate.DROP, True, True) is Fate.RELEASED
+    assert await drop(Fate.DROP_IF_EMPTY, True, had_database=False) is Fate.RELEASED
+    with pytest.raises(OpenBaoError):
+        await drop(Fate.DROP, True, OpenBaoError("sealed", 503))
+
+
+@clock.virtual
+async def test_failed_drop_is_skipped_only_if_no_schema_can_have_been_created() -> None:
+    assert await drop(Fate.DROP, not_onboarded()) is Fate.KEPT
+    with pytest.raises(OpenBaoError):
+        await drop(Fate.DROP, not_onboarded(), status={"roleName": "role"})
+    with pytest.raises(OpenBaoError):
+        await drop(Fate.DROP, OpenBaoError("sealed", 503))
+
+
+@clock.virtual
+async def test_revocation_stays_unconfirmed_only_if_openbao_permits_no_check() -> None:
+    async def confirm(error: OpenBaoError) -> revocation.End:
+        session = SimpleNamespace(run=AsyncMock(side_effect=error))
+        return await revocation.confirm_end(database_context(), session, Users("shop", b"ann", "openstack"))
+
+    assert await confirm(not_onboarded()) is revocation.End.UNCONFIRMED
+    with pytest.raises(OpenBaoError):
+        await confirm(OpenBaoError("sealed", 503))
+
+
+@clock.virtual
+async def test_no_user_is_locked_by_a_schema_name_that_is_no_identifier() -> None:
+    ctx = database_context()
+    own = await revocation.own_users(ctx, "shop-%", "openstack")
+    session = SimpleNamespace(run=AsyncMock(side_effect=[False, False]), revoke=AsyncMock())
+    assert await revocation.confirm_end(ctx, session, own) is revocation.End.CONFIRMED
+    assert await revocation.confirm_end(ctx, session, replace(own, delivered=b"ann")) is revocation.End.LOGINS_LEFT
+
+
+@clock.virtual
+async def test_another_orders_claim_is_not_changed() -> None:
+    ctx = database_context()
+    await claims.claim(ctx.management, "openstack", "claim", "another order", dict.fromkeys(ctx.marks.labels, "other"))
+    assert not await has_written(ctx, schema.add_key(ctx, ctx.guard, "claim"))
+    for fate in (Fate.KEPT, Fate.RELEASED):
+        assert not await has_written(ctx, schema.settle_claim(ctx, ctx.guard, "claim", fate))
+
+
+@clock.virtual
+async def test_claim_and_record_of_unrevoked_users_are_written_only_under_the_guard() -> None:
+    ctx = database_context()
+    await writes_only_under_guard(ctx, lambda ctx: schema.settle_claim(ctx, ctx.guard, "claim", Fate.KEPT))
+    await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, ctx.guard, "claim"))
+    await writes_only_under_guard(ctx, lambda ctx: unrevoked.start_wait(ctx, ctx.guard, None))
+    record = await unrevoked.read(ctx)
+    await writes_only_under_guard(ctx, lambda ctx: unrevoked.end_wait(ctx, ctx.guard, record))
+    await writes_only_under_guard(
+        ctx, lambda ctx: ctx.once("any", lambda: put(ctx, reference(LEASE, "openstack", "any")))
+    )
+    await writes_only_under_guard(ctx, lambda ctx: unrevoked.delete(ctx, ctx.guard, record))
+
+
+@clock.virtual
+async def test_client_certificate_is_deleted_only_if_it_is_untrusted_and_cert_manager_will_replace_it() -> None:
+    async def fail(ctx: DatabaseContext, *, untrusted: bool = True) -> None:
+        with suppress(OpenBaoError):
+            async with reissuing_untrusted_certificate(ctx):
+                raise OpenBaoError("handshake failed", untrusted=untrusted)
+
+    issued, manual = database_context(), database_context()
+    await put(issued, reference(SECRET, "openstack", CLIENT), annotations={"cert-manager.io/certificate-name": CLIENT})
+    await put(manual, reference(SECRET, "openstack", CLIENT))
+    assert not await has_written(issued, fail(issued))
+    await asyncio.sleep(3600)
+    assert not await has_written(manual, fail(manual))
+    assert not await has_written(issued, fail(issued, untrusted=False))
+    assert not await has_written(issued, fail(replace(issued, guard=None)))
+    await writes_only_under_guard(issued, fail)
