@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from unittest import mock
 
 import pytest
@@ -330,3 +330,19 @@ async def test_a_rotation_is_not_ready_before_the_new_password_is_delivered(stor
         await story.turns(1, 1)
     assert await story.reads() == "RotationTriggered"
     assert await story.auth(story.service) != old
+
+
+@pytest.mark.parametrize("obstacle", ["paused", "paused meanwhile", "unknown target"])
+@in_memory(Rotations)
+async def test_rotation_that_may_not_run_writes_nothing(story, obstacle):
+    await story.account()
+    await story.request(reMint=True, **({"target": "other"} if obstacle == "unknown target" else {}))
+    inputs = await story.world.inputs(story.rotation)
+    if obstacle != "unknown target":
+        await story.world.annotate(story.rotation, PAUSED, "true")
+    version = story.admin.version
+    if obstacle == "paused":
+        inputs = await story.world.inputs(story.rotation)
+    with pytest.raises(ApplicationError, match="paused") if obstacle == "paused meanwhile" else nullcontext():
+        await run(story.world.steps.activities["rotate_credential"], inputs)
+    assert story.admin.version == version

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import pytest
+from temporalio.exceptions import ApplicationError
 
 from activities.clients.errors import UsersStay
 from tests.support import clock
@@ -15,12 +16,14 @@ from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
-from workflows.api.kinds import CERTIFICATE, LEASE, SECRET
+from tests.support.world import run
+from workflows.api.kinds import CERTIFICATE, LEASE, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import CLIENT
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase.delivery import live_credential
 from workflows.mariadbdatabase.manifests import SCHEMA_KEY, credentials_name
+from workflows.mariadbdatabase.schema import COLLATION
 
 KNOWN: dict[str, Sequence[str]] = {
     "a schema that was made while mariadb-operator held the Database": (
@@ -463,3 +466,49 @@ async def test_undo_waits_for_users_that_the_lockout_could_not_drop_yet(story):
     await place(story)
     await story.certificate_is_lost("3000")
     assert [access.pending for access in await LockedOut(story).give_back(1)] == [True]
+
+
+@pytest.mark.parametrize("lost", ["role", "schema"])
+@in_memory(Databases)
+async def test_step_that_was_overtaken_by_the_deletion_creates_no_role_and_no_schema(story, lost):
+    await place(story)
+    if lost == "schema":
+        await story.admin.patch(story.kind, story.tenant, "one", {"status": {"roleName": None}}, sub="status")
+    inputs = await story.world.inputs(story.ref("one"))
+    emptied = story.engine.roles if lost == "role" else story.mariadb.schemas
+    emptied.clear()
+    await story.delete("one")
+    with pytest.raises(ApplicationError, match="being deleted"):
+        await run(story.world.steps.provision_database, inputs)
+    assert not emptied
+
+
+@in_memory(Databases)
+async def test_order_without_its_status_is_checked_against_a_foreign_schema_although_its_role_exists(story):
+    await place(story)
+    await story.somebody_replaces()
+    await story.admin.patch(
+        story.kind, story.tenant, "one", {"status": {"roleName": None, "conditions": None}}, sub="status"
+    )
+    await story.world.reconcile(story.ref("one"))
+    assert (await story.ordering.reasons(story.ref("one")))["DatabaseReady"] == "DatabaseCollision"
+
+
+@in_memory(Databases)
+async def test_new_order_does_not_adopt_an_empty_schema_that_mariadb_operator_could_have_created(story):
+    story.mariadb.schemas[SCHEMA] = Schema(SOMEBODY, collation=COLLATION)
+    await story.is_placed("one")
+    await story.turns(3)
+    assert (await story.ordering.reasons(story.ref("one")))["DatabaseReady"] == "DatabaseCollision"
+
+
+@in_memory(Databases)
+async def test_schema_is_kept_if_neither_the_plane_nor_a_revocation_is_available(story):
+    await place(story)
+    story.engine.refuse["revoke"] = UsersStay("failed to revoke entry", 400, transient=False)
+    await story.world.delete_plane()
+    await story.delete("one")
+    await story.world.torn_down(story.ref("one"))
+    assert await story.find("one") is None
+    assert SCHEMA in story.mariadb.schemas
+    assert not (await story.admin.list(VAULT_DYNAMIC_SECRET, story.plane))["items"]

@@ -17,6 +17,7 @@ from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
+from tests.support.world import run
 from tests.unit.stories.test_leaks import rotate_now
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
 from workflows.reconcile.order import OrderRef
@@ -502,3 +503,36 @@ async def test_lockout_does_not_recreate_a_lost_vhost_child(story):
     await story.operator.turn()
     await LockedOut(story).take()
     assert (story.users(), await story.child("Vhost")) == ([], None)
+
+
+@pytest.mark.parametrize("uses_the_vhost", [True, False])
+@story_test
+async def test_foreign_user_with_the_next_name_is_neither_overwritten_nor_deleted(story, uses_the_vhost):
+    await served(story)
+    name = f"{story.vhost()}-v2"
+    story.broker.users[name] = "theirs"
+    if uses_the_vhost:
+        story.broker.permissions |= {("another", name), (story.vhost(), name)}
+    await story.is_rotated()
+    await story.turns(6, 1)
+    assert (story.broker.users[name], (await story.status())["passwordGeneration"]) == ("theirs", 3)
+
+
+@story_test
+async def test_lost_password_is_not_delivered(story):
+    await served(story)
+    login = await story.login()
+    await story.child_is_deleted("Secret")
+    version = story.admin.version
+    await run(story.world.steps.activities["deliver_vhost"], await story.world.inputs(story.one))
+    assert (story.admin.version, await story.login()) == (version, login)
+
+
+@story_test
+async def test_deletion_of_an_untagged_vhost_waits_for_a_replica_that_may_have_connections(story):
+    await served(story)
+    story.broker.vhosts[story.vhost()] = []
+    await story.report(True, whole=False)
+    await story.delete("one")
+    await story.turns(8, 1)
+    assert (story.users(), story.broker.dropped) == ([], [])

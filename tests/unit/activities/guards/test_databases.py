@@ -12,12 +12,13 @@ from unittest.mock import AsyncMock
 import pytest
 
 from activities.clients.errors import OpenBaoError
-from activities.kinds.mariadbdatabase import revocation, schema, unrevoked
+from activities.kinds.mariadbdatabase import checks, revocation, schema, unrevoked
 from activities.kinds.mariadbdatabase.context import DatabaseContext, reissuing_untrusted_certificate
 from activities.kinds.mariadbdatabase.servers import Servers
 from activities.projection import claims
 from tests.support import clock
-from tests.unit.activities.guards.steps import context, has_written, put, writes_only_under_guard
+from tests.unit.activities.guards.steps import context, has_written, put, with_order, writes_only_under_guard
+from tests.unit.workflows.guards.objects import seen
 from tests.unit.workflows.test_database import plane
 from workflows.api.kinds import LEASE, MARIADB_DATABASE, SECRET
 from workflows.api.openbao import CLIENT
@@ -139,3 +140,43 @@ async def test_client_certificate_is_deleted_only_if_it_is_untrusted_and_cert_ma
     assert not await has_written(issued, fail(issued, untrusted=False))
     assert not await has_written(issued, fail(replace(issued, guard=None)))
     await writes_only_under_guard(issued, fail)
+
+
+@pytest.mark.parametrize("obstacle", ["", "another holder", "no key", "foreign schema", "paused"])
+@clock.virtual
+async def test_dropped_schema_is_created_again_only_under_the_orders_own_keyed_claim(obstacle: str) -> None:
+    async def check(ctx: DatabaseContext) -> None:
+        session.run = AsyncMock(side_effect=[False, obstacle != "foreign schema", True])
+        await checks.ask_server(ctx, seen(), session, b"ann")
+
+    ctx, session = with_order(database_context(), paused="paused" if obstacle == "paused" else ""), SimpleNamespace()
+    holder = "another" if obstacle == "another holder" else ctx.inputs.ref.workflow_id
+    labels = {} if obstacle == "no key" else {manifests.SCHEMA_KEY: "key"}
+    await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), holder, labels)
+    await (check(ctx) if obstacle else writes_only_under_guard(ctx, check))
+    assert (session.run.await_count == 3) is (not obstacle)
+
+
+@clock.virtual
+async def test_user_that_has_lost_its_access_is_reported() -> None:
+    ctx = database_context(status={"credentialsRefreshedAt": ""})
+    assert (
+        await checks.ask_server(ctx, seen(), SimpleNamespace(run=AsyncMock(return_value=False)), b"ann")
+    ).dropped_user
+
+
+@clock.virtual
+async def test_users_that_a_revocation_has_missed_are_locked() -> None:
+    session = SimpleNamespace(run=AsyncMock(side_effect=[False, True, True, True]), revoke=AsyncMock())
+    end = await revocation.confirm_end(database_context(), session, Users("shop", b"ann", "openstack"))
+    assert (end, session.run.await_count) == (revocation.End.CONFIRMED, 4)
+
+
+@clock.virtual
+async def test_users_of_a_schema_that_another_order_claims_in_keystones_namespace_are_spared() -> None:
+    ctx = DatabaseContext.of(
+        context(MARIADB_DATABASE, over=plane(services={"keystone": {"namespace": {"name": "identity"}}}))
+    )
+    assert ctx.plane.keystone_namespace == "identity"
+    await claims.claim(ctx.management, "openstack", manifests.claim(ctx.order), "another", {})
+    assert not (await revocation.own_users(ctx, ctx.schema_name, "identity")).schema

@@ -17,6 +17,7 @@ from tests.unit.workflows.guards.objects import (
     PLANE,
     ago,
     annotated,
+    created,
     deleted,
     deleting,
     foreign,
@@ -32,19 +33,23 @@ from tests.unit.workflows.guards.objects import (
     with_meta,
     with_spec,
     with_status,
+    writes,
 )
 from workflows.api import lockout, probed
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_USER, PUSH_SECRET, SECRET
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_USER, PUSH_SECRET, SECRET
 from workflows.api.meta import Meta
 from workflows.children.removal import SWEPT_WITH, decide_removal
 from workflows.controlplane import rivals
+from workflows.credentialrotation import targets
 from workflows.declaration import owners
 from workflows.delivery import backup, removal, store
 from workflows.keystone import declared, korc
 from workflows.keystoneuser import manifests as user
+from workflows.reconcile.decision import Act
 from workflows.reconcile.naming import CLAIMS, GRANT, order_named
 from workflows.reconcile.observed import Body, Key
+from workflows.reconcile.ownership import includes
 from workflows.registry import REGISTRY
 
 LOCKOUT = lockout.Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW)
@@ -170,3 +175,27 @@ def test_plane_yields_only_to_a_neighbor_that_uses_the_same_secret_or_connection
     assert not rivals.duplicate(PLANE, [database])
     assert rivals.duplicate_database(PLANE, [database])
     assert not rivals.duplicate_database(PLANE, [external])
+
+
+def test_edited_list_item_is_a_difference() -> None:
+    assert includes({"rules": [{"path": "/a", "default": 1}]}, {"rules": [{"path": "/a"}]})
+    assert not includes({"rules": [{"path": "/b"}]}, {"rules": [{"path": "/a"}]})
+    assert not includes({"roles": "a"}, {"roles": ["a"]})
+
+
+def test_outdated_source_is_rewritten_and_a_stopped_push_secret_is_replaced() -> None:
+    content = dict.fromkeys(user.LAYOUT.keys, "x")
+    delivery = backup.Delivery(layout=user.LAYOUT, inputs=inputs(), children=CHILDREN, content=content)
+    source = with_data(live(delivery.source), content)
+    assert writes(backup.decide_delivery(delivery, seen(with_data(source, {})))) == [(Act.APPLY, "source")]
+    (push,) = created(backup.decide_delivery(delivery, seen(source)))
+    push = reporting(push, (condition("Ready", "False", "SourceDeleted"),))
+    assert deleted(backup.decide_delivery(delivery, seen(source, push))) == ["backup"]
+
+
+def test_rotation_waits_for_a_credential_that_is_missing_or_being_deleted() -> None:
+    service = {"metadata": {"name": "images", "namespace": "team-a"}, "spec": inputs().order.spec}
+    assert targets.account(service, PLANE, MARKS, managed(KORC_USER, "user"), {}).blocker
+    assert not targets.admin_credential(
+        PLANE, deleting(managed(KORC_APPLICATION_CREDENTIAL, "admin")), served=False
+    ).works

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from tests.support.registration import account, registration
-from tests.support.things import NOW
+from tests.support.things import NOW, condition
 from tests.unit.workflows.guards.objects import (
     LATCHED,
     LOGIN_REJECTED,
@@ -14,27 +14,37 @@ from tests.unit.workflows.guards.objects import (
     aged,
     ago,
     annotated,
+    created,
     declaring,
     deleting,
     foreign,
     found,
     inputs,
+    key,
     live,
+    managed,
     reporting,
     seen,
     synced,
     unreported,
     with_data,
+    with_spec,
 )
 from workflows.api.child import Child
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.api.orders.keystoneservice import AccountStatus
+from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase
+from workflows.delivery.external_secrets import PREFLIGHT
 from workflows.keystone import korc
 from workflows.keystoneapplicationcredential.decide import password_state
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.accounts import rotation
+from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.accounts.password import wanted_password
 from workflows.keystoneservice.delivering import delivery
+from workflows.keystoneuser import decide as user_order
+from workflows.keystoneuser import manifests as user_manifests
 from workflows.logins import passwords, schedule
 from workflows.logins.login import PasswordState
 from workflows.reconcile.observed import Body, reference_to
@@ -135,3 +145,49 @@ def test_rejected_password_is_not_retried_quickly_because_keystone_would_lock_th
     user = annotated(USER, {korc.UNLATCHED_AT: ago(90).isoformat()})
     assert korc.unlatch_due(reporting(user, LATCHED), seen(resync_at=NOW))
     assert not korc.unlatch_due(reporting(user, LOGIN_REJECTED), seen(resync_at=NOW))
+
+
+def test_user_refers_only_to_its_own_password_and_reports_only_an_applied_one() -> None:
+    order = user_order.UserOrder(inputs(status={"passwordGeneration": 1}, passwordGeneration=2))
+    password = with_data(live(passwords.secret(order.children, 2)), {"password": "x"})
+    user = declaring(live(user_manifests.user(order.children, order.name, 2)), name="c5c3-new-uid-1")
+    for own, expected in ((password, True), (foreign(password), False)):
+        decision = user_order.decide(order, lambda *_: None, seen(user, own))
+        assert any(write.key == key(user) for write in decision.writes) is expected
+        assert decision.fields["passwordGeneration"] == 1
+
+
+def test_new_password_records_its_order_and_whether_keystone_may_never_receive_it() -> None:
+    (password,) = created(passwords.decide_secret(OWN, 1, unreported(USER), seen()))
+    assert password.metadata.annotations == {passwords.ORDER_UID: "uid-1", passwords.MAYBE_RECORDED: "true"}
+
+
+def test_password_that_expires_later_is_still_protected() -> None:
+    assert wanted(FETCH, DELIVERED, found(REQUESTED, passwordExpiresAt=ago(-600).isoformat())) == 1
+
+
+def test_korc_stops_using_an_accounts_password_only_while_that_is_replaced() -> None:
+    login = with_data(live(OWN.child(SECRET, "mint-cloud")), {"clouds.yaml": "x"})
+    busy = with_spec(
+        unreported(managed(KORC_APPLICATION_CREDENTIAL, "credential-v1")),
+        cloudCredentialsRef={"secretName": login.metadata.name},
+    )
+    for user, expected in ((USER, False), (CHANGING, True)):
+        decision = decide_account(SERVICE, account(), AccountStatus(), seen(user, PASSWORD, login, busy), Removing())
+        assert any(write.key == key(login) for write in decision.writes) is expected
+
+
+def test_failing_trial_fetch_repeats_only_the_orders_own_push() -> None:
+    failing = annotated(
+        reporting(FETCH, (condition("Ready", "False"),)), {PREFLIGHT: f"{passwords.subject_of(USER)}/1/"}
+    )
+    push = live(delivery.push_secret(SERVICE, "0" * 64))
+    for pushed, expected in ((push, True), (foreign(push), False)):
+        state = seen(REQUESTED, PASSWORD, DELIVERED, failing, pushed)
+        trial = wanted_password(SERVICE, account(), AccountStatus(), state, sweeping=False).preflight
+        assert any(write.key == key(push) for write in trial.writes) is expected
+
+
+def test_rotation_of_an_account_names_its_application_credential_if_that_is_delivered() -> None:
+    status = {"account": {"passwordGeneration": 1, "applicationCredential": {"credentialGeneration": 7}}}
+    assert rotation.live_credential({"account": {"credentialType": "ApplicationCredential"}}, status).generation == 7

@@ -16,6 +16,7 @@ from tests.unit.workflows.guards.objects import (
     PLANE,
     allowing,
     annotated,
+    declaring,
     deleting,
     detached,
     foreign,
@@ -133,3 +134,8 @@ def test_order_claims_only_a_project_that_it_has_created() -> None:
     assert manifests.reported_claim(ORDER, inputs(status=status).order, PLANE) == claim
     assert manifests.reported_claim(ORDER, inputs(status=status, existing=True).order, PLANE) != claim
     assert not manifests.reported_claim(ORDER, inputs().order, PLANE)
+
+
+def test_imported_project_is_detached_before_anything_else() -> None:
+    project = declaring(PROJECT, tags=["c5c3-order-1"])
+    assert writes(removal.decide(inputs(), MARKS, seen(project, IMPORTER))) == [(Act.PATCH, "project")]

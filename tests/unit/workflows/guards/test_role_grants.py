@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from dataclasses import replace
 from typing import Any
 
 from tests.support.things import ABSENT, NOW, order, project_manifests
@@ -13,6 +15,8 @@ from tests.unit.workflows.guards.objects import (
     ORDER,
     OTHER_ID,
     PLANE,
+    allowing,
+    annotated,
     created,
     deleted,
     deleting,
@@ -21,6 +25,7 @@ from tests.unit.workflows.guards.objects import (
     found,
     imported,
     inputs,
+    key,
     live,
     reporting,
     retrying,
@@ -32,17 +37,20 @@ from tests.unit.workflows.guards.objects import (
     writes,
 )
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_KEYSTONE_GROUP
+from workflows.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneuser import KeystoneUserStatus
 from workflows.children.removal import Removing
 from workflows.keystone import findings, membership
 from workflows.keystone.ids import Grant
+from workflows.keystone.teardown.revocation import REVOKES
+from workflows.keystoneproject.manifests import imported_project
 from workflows.keystoneroleassignment import claim, duplicates, group, manifests
 from workflows.keystoneroleassignment.decide import Request, decide
 from workflows.reconcile.decision import Act
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.observed import Body
+from workflows.reconcile.verdict import not_ready
 
 THEIRS = project_manifests(order("theirs"), PLANE)
 MEMBER = membership.Membership("ann", KeystoneUserStatus(), THEIRS, KeystoneProjectStatus(), THEIRS)
@@ -171,3 +179,45 @@ def test_referenced_order_must_be_ready_on_the_same_plane() -> None:
     assert not is_usable("False", "ProjectCollision")
     assert not is_usable(plane="other")
     assert not is_usable(is_deleted=True)
+
+
+def test_claim_stays_and_nothing_is_granted_until_a_revocation_is_confirmed() -> None:
+    record = annotated(imported(KORC_ROLE, "assignment-probe"), {REVOKES: json.dumps(ASSIGNMENT.spec["resource"])})
+    children = ROLE, USER, PROJECT, lease(), record
+    assert not before_removal(*children).writes
+    assert (Act.APPLY, "assignment") not in writes(decide(REQUEST, seen(*children)))
+    assert claim.made_grant(CHILDREN, seen(*children)) == REQUEST.grant(seen(ASSIGNMENT)) == GRANT
+
+
+def test_holder_of_the_claim_keeps_its_role_although_a_duplicate_is_older() -> None:
+    request = replace(REQUEST, duplicate=not_ready("AssignmentReady", membership.DUPLICATE_ROLE, ""))
+    assert decide(request, seen(ROLE, USER, PROJECT, ASSIGNMENT, lease())).verdict.status
+    assert not decide(request, seen(ROLE, USER, PROJECT, ASSIGNMENT)).verdict.status
+
+
+def test_order_that_has_lost_the_claim_detaches_its_assignment_and_does_not_revoke() -> None:
+    assert writes(decide(REQUEST, seen(ROLE, USER, PROJECT, ASSIGNMENT, foreign(lease())))) == [
+        (Act.DETACH, "assignment")
+    ]
+
+
+def test_only_a_groups_role_on_an_existing_project_is_probed_and_only_once_its_claim_was_read() -> None:
+    children = CHILDREN._replace(plane=allowing(allowedProjects=[{"name": "atlas", "domainName": "Default", "id": ID}]))
+    of_user = replace(REQUEST, children=children)
+    of_group = replace(of_user, member=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    domain = found(live(manifests.domain(CHILDREN, GROUP)), name="Default")
+    joined = ROLE, live(imported_project(THEIRS, ID))
+    with_group = *joined, domain, found(live(manifests.group(CHILDREN, GROUP)), name="devs")
+    assert created(decide(of_user, seen(*joined, USER))) == [lease()]
+    assert not decide(of_group, seen(*with_group)).writes
+    unclaimed = seen(*with_group, absent={key(lease(GRANT._replace(to_group=True)))})
+    assert writes(decide(of_group, unclaimed)) == [(Act.CREATE, "assignment-existing-search-probe")]
+
+
+def test_orders_for_other_group_names_share_a_grant_only_with_the_same_id() -> None:
+    given = inputs(status={"groupID": ID}, role="member", group={"name": "devs"})
+    for group_id in (ID, OTHER_ID):
+        older = sibling("older", groupID=group_id)
+        older["spec"]["group"] = {"name": "ops"}
+        assert bool(duplicates.check_duplicate(given, [older])) is (group_id == ID)
+    assert claim.made_grant(CHILDREN, seen(found(ASSIGNMENT, userID="", groupID=ID))) == GRANT._replace(to_group=True)

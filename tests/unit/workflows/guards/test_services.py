@@ -15,6 +15,7 @@ from tests.unit.workflows.guards.objects import (
     ORDER,
     OTHER_ID,
     OUTDATED,
+    PLANE,
     ago,
     annotated,
     created,
@@ -22,6 +23,7 @@ from tests.unit.workflows.guards.objects import (
     deleting,
     foreign,
     imported,
+    inputs,
     key,
     live,
     managed,
@@ -224,3 +226,24 @@ def test_account_is_replaced_only_as_far_as_its_claims_show_another_identity() -
     assert replaced(ACCOUNT, user=declaring(USER, name="c5c3-new-1")) == {USER.metadata.name}
     renamed = account(create=True, project="new")
     assert not replaced(renamed, held, manifests.project_claim(OWNER, renamed))
+
+
+def test_service_with_an_interim_name_gets_no_probe_or_region() -> None:
+    assert not decide_endpoints(ENTRY, ChildState(phase=Phase.READY), seen(declaring(SERVICE, name="c5c3-new-1")))
+
+
+def test_former_identity_includes_no_foreign_object_and_no_longer_name() -> None:
+    others = foreign(live(passwords.secret(OWNER.children, 1))), live(OWNER.children.child(KORC_USER, "user-extra"))
+    unused_domain = live(manifests.domain_import(OWNER, account(domainName="Other")))
+    claims = frozenset({manifests.user_claim(OWNER, ACCOUNT)})
+    former = identity.former_identity(
+        OWNER, account(create=True, userName="new"), seen(USER, unused_domain, *others), claims
+    )
+    assert former.names == {USER.metadata.name}
+
+
+def test_catalog_entry_claims_its_service_name() -> None:
+    def claim(**spec: Any) -> str:
+        return catalog_entry.reported_claim(ORDER, inputs(serviceType="dns", endpoints=[], **spec).order, PLANE)
+
+    assert claim() == claim(serviceName=ORDER.name) != claim(serviceName="other")

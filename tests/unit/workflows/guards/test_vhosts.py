@@ -234,3 +234,19 @@ def test_child_that_is_being_deleted_can_only_be_changed_to_retain() -> None:
     assert not remove(deleting(VHOST), drop=True).writes
     (change,) = remove(deleting(with_spec(DROPPING, tags=[])), drop=False, answers=UNTAGGED).writes
     assert change.body == {"spec": {"deletionPolicy": "retain"}}
+
+
+def test_previous_user_stays_after_its_grace_period_while_it_is_delivered() -> None:
+    over = SECOND.model_copy(update={"previous_generation": 1, "previous_delete_at": ago(1)})
+    assert users(*generation(1), delivered(1), status=over).recovered().previous == 1
+    assert users(*generation(1), delivered(2), status=over).recovered().previous == 0
+
+
+def test_order_is_requeued_and_confirms_no_revocation_while_work_is_left() -> None:
+    children = VHOST, *generation(2)
+    assert decide(SECOND, *children).verdict.requeue_after is None
+    assert decide(SECOND, *children, declared=3).verdict.requeue_after
+    assert decide(SECOND, *children, USER[1], error="timeout").verdict.requeue_after
+    revoking = decide(SECOND, *children, annotated(VHOST, {REVOKED: "1"}), PERMISSION[1])
+    assert revoking.verdict.requeue_after
+    assert not revoking.fields["revokedGeneration"]
