@@ -17,7 +17,7 @@ NEW_VENV = $(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) e
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo install test test-all test-rest test-pods test-fresh check docs dist lock prove explore history bench scale chaos up down status logs clean
+.PHONY: demo install test test-all test-rest test-pods test-fresh check docs dist lock prove explore mutants history bench scale chaos up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(FORM) $(ARGS)
@@ -62,6 +62,9 @@ prove: history .venv/ready        ## every other test; PHASES="api chaos" runs o
 
 explore: .venv/ready              ## searches for faults with fresh random stories, and saves each failing one in build/stories
 	$(RUN) -m tests.explore $(ARGS)
+
+mutants: .venv/ready              ## lists the guards that no quick test needs; ARGS="workflows/lockout/*.py"
+	$(RUN) -m tests.mutation $(ARGS)
 
 history:                          ## fails unless git has the first release, because the upgrade tests install old releases
 	@git cat-file -e f554969 2>/dev/null || { echo 'error: the upgrade tests need a clone with the whole history: run `git fetch --unshallow`' >&2; exit 1; }
