@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 
 import pytest
@@ -17,12 +18,12 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
 from tests.support.world import run
-from workflows.api.kinds import CERTIFICATE, LEASE, SECRET, VAULT_DYNAMIC_SECRET
+from workflows.api.kinds import CERTIFICATE, LEASE, MARIADB, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import CLIENT
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase.delivery import live_credential
-from workflows.mariadbdatabase.manifests import SCHEMA_KEY, credentials_name
+from workflows.mariadbdatabase.manifests import SCHEMA_KEY, SCHEMA_LOST, credentials_name, unrevoked_name
 from workflows.mariadbdatabase.schema import COLLATION
 
 KNOWN: dict[str, Sequence[str]] = {
@@ -473,7 +474,7 @@ async def test_undo_waits_for_users_that_the_lockout_could_not_drop_yet(story):
 async def test_step_that_was_overtaken_by_the_deletion_creates_no_role_and_no_schema(story, lost):
     await place(story)
     if lost == "schema":
-        await story.admin.patch(story.kind, story.tenant, "one", {"status": {"roleName": None}}, sub="status")
+        await lose_role_in_status(story)
     inputs = await story.world.inputs(story.ref("one"))
     emptied = story.engine.roles if lost == "role" else story.mariadb.schemas
     emptied.clear()
@@ -512,3 +513,84 @@ async def test_schema_is_kept_if_neither_the_plane_nor_a_revocation_is_available
     assert await story.find("one") is None
     assert SCHEMA in story.mariadb.schemas
     assert not (await story.admin.list(VAULT_DYNAMIC_SECRET, story.plane))["items"]
+
+
+async def lose_role_in_status(story):
+    await story.admin.patch(story.kind, story.tenant, "one", {"status": {"roleName": None}}, sub="status")
+
+
+async def abandon_users(story):
+    """Deletes the order while its users cannot be revoked."""
+    await place(story)
+    await story.certificate_is_lost("3000")
+    await story.delete("one")
+    await story.turns(6, 140)
+    assert await story.find("one") is None
+
+
+@in_memory(Databases)
+async def test_deletion_without_the_plane_locks_no_user_unless_the_status_has_the_role(story):
+    await place(story)
+    story.mariadb.users["v-kubernetes-order.other"] = (SCHEMA, "another tenant")
+    await story.edit(story.ref("one"), deletionPolicy="Retain")
+    await lose_role_in_status(story)
+    await story.world.delete_plane()
+    await story.delete("one")
+    await story.world.torn_down(story.ref("one"))
+    assert list(story.mariadb.users) == ["v-kubernetes-order.other"]
+
+
+@in_memory(Databases)
+async def test_later_order_of_the_same_name_locks_the_users_that_were_left(story):
+    await abandon_users(story)
+    story.engine.leases.clear()
+    await story.ordering.certificate()
+    await story.is_placed("one")
+    await story.world.inputs(story.ref("one"))
+    await story.delete("one")
+    await story.world.torn_down(story.ref("one"))
+    assert not story.mariadb.users
+
+
+@in_memory(Databases)
+async def test_lockout_finds_the_schema_of_unrevoked_users_in_their_record(story):
+    await abandon_users(story)
+    story.engine.leases.clear()
+    await story.ordering.certificate()
+    await LockedOut(story).take()
+    assert not story.mariadb.users
+
+
+@in_memory(Databases)
+async def test_deletion_of_a_later_order_keeps_the_record_of_unrevoked_users(story):
+    await abandon_users(story)
+    await story.ordering.order("one", databaseName="taken")
+    await story.world.inputs(story.ref("one"))
+    server = (await story.admin.list(MARIADB, story.plane))["items"][0]["metadata"]
+    await story.admin.delete(MARIADB, story.plane, server["name"], server["uid"])
+    await story.delete("one")
+    await asyncio.sleep(600)
+    await story.world.torn_down(story.ref("one"))
+    assert await story.admin.get(LEASE, story.plane, unrevoked_name(story.ref("one")))
+
+
+@in_memory(Databases)
+async def test_lost_database_is_created_again_for_a_schema_in_use_that_has_lost_its_key(story):
+    await place(story, "two")
+    story.mariadb.schemas[SCHEMA].comment = ""
+    story.mariadb.schemas[SCHEMA].tables = 1
+    await story.child_is_deleted("two")
+    await story.turns(4)
+    assert ready(await story.find("two"))
+
+
+@in_memory(Databases)
+async def test_schema_that_was_dropped_with_its_database_is_created_again_with_the_key(story):
+    await place(story)
+    key = story.mariadb.schemas[SCHEMA].comment
+    await story.child_is_deleted("one")
+    await story.ordering.operator.turn()
+    await story.world.reconcile(story.ref("one"))
+    (claim,) = await story.world.leases()
+    assert story.mariadb.schemas[SCHEMA].comment == key
+    assert SCHEMA_LOST in claim["metadata"]["annotations"]

@@ -191,3 +191,13 @@ def test_failing_trial_fetch_repeats_only_the_orders_own_push() -> None:
 def test_rotation_of_an_account_names_its_application_credential_if_that_is_delivered() -> None:
     status = {"account": {"passwordGeneration": 1, "applicationCredential": {"credentialGeneration": 7}}}
     assert rotation.live_credential({"account": {"credentialType": "ApplicationCredential"}}, status).generation == 7
+
+
+def test_paused_user_is_not_rotated_on_schedule() -> None:
+    given = inputs(status={"passwordGeneration": 1, "lastPasswordRotation": ago(10**8), "nextPasswordRotation": ago(1)})
+    paused = given.model_copy(update={"order": given.order.model_copy(update={"paused": "It is paused."})})
+    children = user_order.UserOrder(given).children
+    password = with_data(live(passwords.secret(children, 1)), {"password": "x"})
+    user = found(live(user_manifests.user(children, "ann", 1)), appliedPasswordRef=password.metadata.name)
+    assert user_order.UserOrder(given).wanted(seen(user, password)).is_due
+    assert not user_order.UserOrder(paused).wanted(seen(user, password)).is_due

@@ -106,3 +106,10 @@ def test_other_operator_counts_as_running_only_while_it_holds_its_lease() -> Non
         assert not rivals.reference_running(
             "Ready", {"metadata": {"namespace": "system"}, "spec": held | {field: ""}}, NOW
         )
+
+
+def test_foreign_probe_or_secret_is_neither_used_nor_deleted() -> None:
+    login = with_data(live(manifests.probe_secret(CHILDREN, "new")), PROBING.for_probe)
+    assert decide.decide_plane(PROBING, seen(login)).writes
+    assert not decide.decide_plane(PROBING, seen(foreign(login))).writes
+    assert not decide.decide_plane(PROBING, seen(login, foreign(PROBE))).writes

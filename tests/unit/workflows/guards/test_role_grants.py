@@ -221,3 +221,9 @@ def test_orders_for_other_group_names_share_a_grant_only_with_the_same_id() -> N
         older["spec"]["group"] = {"name": "ops"}
         assert bool(duplicates.check_duplicate(given, [older])) is (group_id == ID)
     assert claim.made_grant(CHILDREN, seen(found(ASSIGNMENT, userID="", groupID=ID))) == GRANT._replace(to_group=True)
+
+
+def test_outdated_claim_is_released_and_a_foreign_assignment_gets_none() -> None:
+    former = lease(GRANT._replace(role=OTHER_ID))
+    assert deleted(decide(REQUEST, seen(ROLE, USER, PROJECT, former))) == [former.metadata.name]
+    assert not decide(REQUEST, seen(ROLE, USER, PROJECT, foreign(ASSIGNMENT))).writes
