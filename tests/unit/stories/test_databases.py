@@ -594,3 +594,14 @@ async def test_schema_that_was_dropped_with_its_database_is_created_again_with_t
     (claim,) = await story.world.leases()
     assert story.mariadb.schemas[SCHEMA].comment == key
     assert SCHEMA_LOST in claim["metadata"]["annotations"]
+
+
+@in_memory(Databases)
+async def test_locked_definers_are_dropped_after_an_unkeyed_schema(story):
+    await story.programs_start()
+    await place(story)
+    (claim,) = await story.world.leases()
+    await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], {"metadata": {"labels": {SCHEMA_KEY: None}}})
+    await story.delete("one")
+    await story.turns(4)
+    assert (story.mariadb.schemas, story.mariadb.locked) == ({}, {})

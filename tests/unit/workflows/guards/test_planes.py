@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from tests.support.things import NOW, condition
+from dataclasses import replace
+
+from tests.support.things import NOW, condition, plane
 from tests.unit.workflows.guards.objects import (
     CHILDREN,
     ID,
@@ -26,7 +28,7 @@ from workflows.api import probed
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.controlplane import decide, manifests, rivals
-from workflows.controlplane.probing import Probing
+from workflows.controlplane.probing import Probing, last_success_holds
 from workflows.reconcile.decision import Act
 
 PROBING = Probing(
@@ -113,3 +115,10 @@ def test_foreign_probe_or_secret_is_neither_used_nor_deleted() -> None:
     assert decide.decide_plane(PROBING, seen(login)).writes
     assert not decide.decide_plane(PROBING, seen(foreign(login))).writes
     assert not decide.decide_plane(PROBING, seen(login, foreign(PROBE))).writes
+
+
+def test_unrecorded_success_counts_only_while_the_spec_and_korcs_secrets_are_unchanged() -> None:
+    probing = replace(PROBING, before=PLANE.status.conditions[0])
+    assert last_success_holds(probing, seen(*LOGINS))
+    assert not last_success_holds(probing, seen())
+    assert not last_success_holds(replace(probing, children=CHILDREN._replace(plane=plane(ready=False))), seen(*LOGINS))
