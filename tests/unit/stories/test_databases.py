@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 
 import pytest
+from temporalio.exceptions import ApplicationError
 
 from activities.clients.errors import UsersStay
 from tests.support import clock
@@ -15,12 +17,14 @@ from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.story import ready
-from workflows.api.kinds import CERTIFICATE, LEASE, SECRET
+from tests.support.world import run
+from workflows.api.kinds import CERTIFICATE, LEASE, MARIADB, SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.openbao import CLIENT
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.api.requests import ROTATE_NOW
 from workflows.mariadbdatabase.delivery import live_credential
-from workflows.mariadbdatabase.manifests import SCHEMA_KEY
+from workflows.mariadbdatabase.manifests import SCHEMA_KEY, SCHEMA_LOST, credentials_name, unrevoked_name
+from workflows.mariadbdatabase.schema import COLLATION
 
 KNOWN: dict[str, Sequence[str]] = {
     "a schema that was made while mariadb-operator held the Database": (
@@ -383,3 +387,221 @@ async def test_many_values_of_the_refresh_annotation_make_one_user_now_and_one_a
     assert "is served again at" in (await story.world.conditions(story.ref("one")))["DatabaseReady"]["message"]
     await story.rests()
     assert len(story.mariadb.users) == 3
+
+
+@in_memory(Databases)
+async def test_deletion_leaves_a_foreign_secret_with_the_name_of_the_fetched_one(story):
+    name = credentials_name(story.ref("one"))
+    await story.admin.create(SECRET, {"metadata": {"name": name, "namespace": story.plane}})
+    await story.is_placed("one")
+    await story.world.inputs(story.ref("one"))
+    await story.delete("one")
+    await story.turns(3)
+    assert await story.find("one") is None
+    assert await story.admin.get(SECRET, story.plane, name)
+
+
+@in_memory(Databases)
+async def test_deletion_of_an_order_that_never_had_users_locks_no_user(story):
+    story.mariadb.users["v-kubernetes-order.earlier"] = (SCHEMA, "another tenant")
+    await story.ordering.certificate()
+    await story.is_placed("one")
+    await story.world.inputs(story.ref("one"))
+    await story.delete("one")
+    await story.turns(3)
+    assert await story.find("one") is None
+    assert list(story.mariadb.users) == ["v-kubernetes-order.earlier"]
+
+
+@pytest.mark.parametrize("has_plane", [True, False])
+@in_memory(Databases)
+async def test_name_stays_claimed_if_the_drop_fails(story, has_plane):
+    await place(story)
+    (claim,) = await story.world.leases()
+    story.mariadb.schemas[SCHEMA].held = True
+    if not has_plane:
+        await story.world.delete_plane()
+    await story.delete("one")
+    await story.turns(3)
+    lease = await story.admin.get(LEASE, story.plane, claim["metadata"]["name"])
+    assert ("c5c3.io/mariadbdatabase-name" in lease["metadata"]["labels"]) is has_plane
+
+
+@in_memory(Databases)
+async def test_name_of_an_unkeyed_schema_stays_claimed_until_its_database_is_gone(story):
+    await place(story)
+    (claim,) = await story.world.leases()
+    where = (LEASE, story.plane, claim["metadata"]["name"])
+    await story.admin.patch(*where, {"metadata": {"labels": {SCHEMA_KEY: None}}})
+    await story.replica_stops()
+    await story.delete("one")
+    await story.turns(3)
+    assert await story.admin.get(*where)
+    await story.replica_is_back()
+    await story.turns(3)
+    await story.nothing_is_left()
+
+
+@in_memory(Databases)
+async def test_order_in_use_gets_its_role_back_although_its_schema_has_lost_the_key(story):
+    await place(story)
+    story.mariadb.schemas[SCHEMA].comment = ""
+    story.mariadb.schemas[SCHEMA].tables = 1
+    story.engine.roles.clear()
+    await story.world.reconcile(story.ref("one"))
+    assert story.engine.roles
+    assert ready(await story.find("one"))
+
+
+@in_memory(Databases)
+async def test_undo_does_not_wait_for_openbao_but_a_lockout_does(story):
+    await place(story)
+    await story.openbao_stops()
+    lockout = LockedOut(story)
+    assert [access.pending for access in await lockout.take(1)] == [True]
+    assert [access.final for access in await lockout.give_back(1)] == [True]
+
+
+@in_memory(Databases)
+async def test_undo_waits_for_users_that_the_lockout_could_not_drop_yet(story):
+    await place(story)
+    await story.certificate_is_lost("3000")
+    assert [access.pending for access in await LockedOut(story).give_back(1)] == [True]
+
+
+@pytest.mark.parametrize("lost", ["role", "schema"])
+@in_memory(Databases)
+async def test_step_that_was_overtaken_by_the_deletion_creates_no_role_and_no_schema(story, lost):
+    await place(story)
+    if lost == "schema":
+        await lose_role_in_status(story)
+    inputs = await story.world.inputs(story.ref("one"))
+    emptied = story.engine.roles if lost == "role" else story.mariadb.schemas
+    emptied.clear()
+    await story.delete("one")
+    with pytest.raises(ApplicationError, match="being deleted"):
+        await run(story.world.steps.provision_database, inputs)
+    assert not emptied
+
+
+@in_memory(Databases)
+async def test_order_without_its_status_is_checked_against_a_foreign_schema_although_its_role_exists(story):
+    await place(story)
+    await story.somebody_replaces()
+    await story.admin.patch(
+        story.kind, story.tenant, "one", {"status": {"roleName": None, "conditions": None}}, sub="status"
+    )
+    await story.world.reconcile(story.ref("one"))
+    assert (await story.ordering.reasons(story.ref("one")))["DatabaseReady"] == "DatabaseCollision"
+
+
+@in_memory(Databases)
+async def test_new_order_does_not_adopt_an_empty_schema_that_mariadb_operator_could_have_created(story):
+    story.mariadb.schemas[SCHEMA] = Schema(SOMEBODY, collation=COLLATION)
+    await story.is_placed("one")
+    await story.turns(3)
+    assert (await story.ordering.reasons(story.ref("one")))["DatabaseReady"] == "DatabaseCollision"
+
+
+@in_memory(Databases)
+async def test_schema_is_kept_if_neither_the_plane_nor_a_revocation_is_available(story):
+    await place(story)
+    story.engine.refuse["revoke"] = UsersStay("failed to revoke entry", 400, transient=False)
+    await story.world.delete_plane()
+    await story.delete("one")
+    await story.world.torn_down(story.ref("one"))
+    assert await story.find("one") is None
+    assert SCHEMA in story.mariadb.schemas
+    assert not (await story.admin.list(VAULT_DYNAMIC_SECRET, story.plane))["items"]
+
+
+async def lose_role_in_status(story):
+    await story.admin.patch(story.kind, story.tenant, "one", {"status": {"roleName": None}}, sub="status")
+
+
+async def abandon_users(story):
+    """Deletes the order while its users cannot be revoked."""
+    await place(story)
+    await story.certificate_is_lost("3000")
+    await story.delete("one")
+    await story.turns(6, 140)
+    assert await story.find("one") is None
+
+
+@in_memory(Databases)
+async def test_deletion_without_the_plane_locks_no_user_unless_the_status_has_the_role(story):
+    await place(story)
+    story.mariadb.users["v-kubernetes-order.other"] = (SCHEMA, "another tenant")
+    await story.edit(story.ref("one"), deletionPolicy="Retain")
+    await lose_role_in_status(story)
+    await story.world.delete_plane()
+    await story.delete("one")
+    await story.world.torn_down(story.ref("one"))
+    assert list(story.mariadb.users) == ["v-kubernetes-order.other"]
+
+
+@in_memory(Databases)
+async def test_later_order_of_the_same_name_locks_the_users_that_were_left(story):
+    await abandon_users(story)
+    story.engine.leases.clear()
+    await story.ordering.certificate()
+    await story.is_placed("one")
+    await story.world.inputs(story.ref("one"))
+    await story.delete("one")
+    await story.world.torn_down(story.ref("one"))
+    assert not story.mariadb.users
+
+
+@in_memory(Databases)
+async def test_lockout_finds_the_schema_of_unrevoked_users_in_their_record(story):
+    await abandon_users(story)
+    story.engine.leases.clear()
+    await story.ordering.certificate()
+    await LockedOut(story).take()
+    assert not story.mariadb.users
+
+
+@in_memory(Databases)
+async def test_deletion_of_a_later_order_keeps_the_record_of_unrevoked_users(story):
+    await abandon_users(story)
+    await story.ordering.order("one", databaseName="taken")
+    await story.world.inputs(story.ref("one"))
+    server = (await story.admin.list(MARIADB, story.plane))["items"][0]["metadata"]
+    await story.admin.delete(MARIADB, story.plane, server["name"], server["uid"])
+    await story.delete("one")
+    await asyncio.sleep(600)
+    await story.world.torn_down(story.ref("one"))
+    assert await story.admin.get(LEASE, story.plane, unrevoked_name(story.ref("one")))
+
+
+@in_memory(Databases)
+async def test_lost_database_is_created_again_for_a_schema_in_use_that_has_lost_its_key(story):
+    await place(story, "two")
+    story.mariadb.schemas[SCHEMA].comment = ""
+    story.mariadb.schemas[SCHEMA].tables = 1
+    await story.child_is_deleted("two")
+    await story.turns(4)
+    assert ready(await story.find("two"))
+
+
+@in_memory(Databases)
+async def test_schema_that_was_dropped_with_its_database_is_created_again_with_the_key(story):
+    await place(story)
+    key = story.mariadb.schemas[SCHEMA].comment
+    await story.child_is_deleted("one")
+    await story.ordering.operator.turn()
+    await story.world.reconcile(story.ref("one"))
+    (claim,) = await story.world.leases()
+    assert story.mariadb.schemas[SCHEMA].comment == key
+    assert SCHEMA_LOST in claim["metadata"]["annotations"]
+
+
+@in_memory(Databases)
+async def test_locked_definers_are_dropped_after_an_unkeyed_schema(story):
+    await story.programs_start()
+    await place(story)
+    (claim,) = await story.world.leases()
+    await story.admin.patch(LEASE, story.plane, claim["metadata"]["name"], {"metadata": {"labels": {SCHEMA_KEY: None}}})
+    await story.delete("one")
+    await story.turns(4)
+    assert (story.mariadb.schemas, story.mariadb.locked) == ({}, {})
