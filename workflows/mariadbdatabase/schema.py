@@ -131,10 +131,3 @@ def _select_if_made_by_hand(schema: str) -> str:
     """Returns a query that finds the schema if its comment or collation is not what mariadb-operator gives it."""
     differs = f"SCHEMA_NAME='{schema}' AND (SCHEMA_COMMENT<>'' OR DEFAULT_COLLATION_NAME<>'{COLLATION}')"
     return f"SELECT 1 FROM information_schema.SCHEMATA WHERE {differs}"
-
-
-# Aliases for existing imports.
-claiming = create_script
-dropping = drop_script
-clearing = drop_recreated_script
-freeing = cleanup_script

@@ -31,8 +31,15 @@ from tests.support.stack.sql_program import OBJECTS, TABLES, is_open
 from tests.unit.deploy.test_openbao_bootstrap import JWT
 from workflows.api.openbao import Bao
 from workflows.delivery.database_connections import Encryption, Tenant
-from workflows.mariadbdatabase.schema import CHARACTER_SET, COLLATION, claiming, clearing, dropping, freeing
-from workflows.mariadbdatabase.users import Users, closing, role, without_logins
+from workflows.mariadbdatabase.schema import (
+    CHARACTER_SET,
+    COLLATION,
+    cleanup_script,
+    create_script,
+    drop_recreated_script,
+    drop_script,
+)
+from workflows.mariadbdatabase.users import Users, check_revoked_script, disconnect_script, role
 
 NAME = "order.openstack.reports-12345678-database-claim"
 
@@ -142,21 +149,21 @@ async def session(bank: Bank) -> AsyncIterator[Session]:
 
 async def test_existing_foreign_schema_is_neither_claimed_nor_dropped(bank: Bank, session: Session) -> None:
     bank.sql("CREATE DATABASE invoices", "CREATE TABLE invoices.paid (n INT)")
-    assert not await session.run(NAME, claiming("invoices", "u1", "openstack"))
-    assert not await session.run(NAME, dropping("invoices", "u1", "openstack", with_data=True))
+    assert not await session.run(NAME, create_script("invoices", "u1", "openstack"))
+    assert not await session.run(NAME, drop_script("invoices", "u1", "openstack", with_data=True))
     assert bank.sql("SHOW TABLES FROM invoices") == ["paid"]
 
 
 async def test_claimed_schema_can_be_reclaimed_and_dropped_only_by_its_order(bank: Bank, session: Session) -> None:
     for _ in range(2):
-        assert await session.run(NAME, claiming("reports", "u1", "openstack"))
-    assert not await session.run(NAME, claiming("reports", "u2", "openstack"))
-    assert not await session.run(NAME, dropping("reports", "u2", "openstack", with_data=True))
+        assert await session.run(NAME, create_script("reports", "u1", "openstack"))
+    assert not await session.run(NAME, create_script("reports", "u2", "openstack"))
+    assert not await session.run(NAME, drop_script("reports", "u2", "openstack", with_data=True))
     bank.sql("CREATE TABLE reports.t (s VARCHAR(20))", "INSERT INTO reports.t VALUES ('🚀')")
-    assert not await session.run(NAME, dropping("reports", "u1", "openstack", with_data=False))
-    assert await session.run(NAME, dropping("reports", "u1", "openstack", with_data=True))
+    assert not await session.run(NAME, drop_script("reports", "u1", "openstack", with_data=False))
+    assert await session.run(NAME, drop_script("reports", "u1", "openstack", with_data=True))
     assert "reports" not in bank.sql("SHOW DATABASES")
-    assert await session.run(NAME, dropping("reports", "u1", "openstack", with_data=True)), "gone is gone"
+    assert await session.run(NAME, drop_script("reports", "u1", "openstack", with_data=True)), "gone is gone"
 
 
 async def test_schema_recreated_by_mariadb_operator_is_dropped_only_while_empty_and_unclaimed(
@@ -170,14 +177,14 @@ async def test_schema_recreated_by_mariadb_operator_is_dropped_only_while_empty_
         ((f"{anew} COMMENT 'u2'",), False),
     ):
         bank.sql(*statements)
-        assert not await session.run(NAME, dropping("anew", "u1", "openstack", with_data=True))
-        assert await session.run(NAME, clearing("anew", "openstack")) == goes
+        assert not await session.run(NAME, drop_script("anew", "u1", "openstack", with_data=True))
+        assert await session.run(NAME, drop_recreated_script("anew", "openstack")) == goes
         bank.sql("DROP DATABASE IF EXISTS anew")
 
 
 async def test_claiming_a_schema_leaves_no_temporary_user_or_role(bank: Bank, session: Session) -> None:
     users = bank.sql("SELECT User FROM mysql.user")
-    assert await session.run(NAME, claiming("traceless", "u1", "openstack"))
+    assert await session.run(NAME, create_script("traceless", "u1", "openstack"))
     assert bank.sql("SELECT User FROM mysql.user") == users
     assert await session.read_role(NAME) is None
 
@@ -185,7 +192,7 @@ async def test_claiming_a_schema_leaves_no_temporary_user_or_role(bank: Bank, se
 async def test_exactly_one_of_several_concurrent_claims_gets_the_schema(bank: Bank) -> None:
     async def ask(number: int) -> bool:
         async with bank.session() as one:
-            return await one.run(f"{NAME}-{number}", claiming("wanted", f"u{number}", "openstack"))
+            return await one.run(f"{NAME}-{number}", create_script("wanted", f"u{number}", "openstack"))
 
     assert sorted(await asyncio.gather(*map(ask, range(4)))) == [False, False, False, True]
 
@@ -196,12 +203,12 @@ async def test_case_of_schema_names_matters_only_if_it_matters_to_the_server(
 ) -> None:
     second = first.swapcase()
     for schema, key, folded in ((first, "u1", True), (second, "u2", False)):
-        assert await session.run(NAME, claiming(schema, key, "folding")) == folded
-        assert await session.run(NAME, claiming(schema, key, "openstack"))
+        assert await session.run(NAME, create_script(schema, key, "folding")) == folded
+        assert await session.run(NAME, create_script(schema, key, "openstack"))
     assert {first, second} <= {*bank.sql("SHOW DATABASES")}
     for schema, key in ((first, "u1"), (second, "u2")):
         for namespace in ("folding", "openstack"):
-            assert await session.run(NAME, dropping(schema, key, namespace, with_data=True))
+            assert await session.run(NAME, drop_script(schema, key, namespace, with_data=True))
 
 
 async def test_server_that_requires_tls_is_verified_with_the_planes_ca(bank: Bank, session: Session) -> None:
@@ -219,10 +226,10 @@ async def test_server_that_requires_tls_is_verified_with_the_planes_ca(bank: Ban
         ):
             steps.database_tenant(Tenant("openstack", "folding", address, encryption=encryption), password)
             if answers:
-                assert await session.run(NAME, claiming("sealed", "u1", "folding"))
+                assert await session.run(NAME, create_script("sealed", "u1", "folding"))
             else:
                 with pytest.raises(OpenBaoError, match=r"Access denied|certificate is valid for"):
-                    await session.run(NAME, claiming("sealed", "u1", "folding"))
+                    await session.run(NAME, create_script("sealed", "u1", "folding"))
     finally:
         with pymysql.connect(host="127.0.0.1", port=port, user="root", password=password, ssl_ca=str(ca)) as root:
             root.cursor().execute("SET GLOBAL require_secure_transport = OFF")
@@ -244,7 +251,7 @@ async def test_claim_on_an_unreachable_server_raises_a_transient_error(bank: Ban
     steps = Bootstrap(openbao.connection(bank.stack))
     steps.database_tenant(Tenant("openstack", "away", "127.0.0.1:1"), "x")
     with pytest.raises(OpenBaoError, match="connection refused") as caught:
-        await session.run(NAME, claiming("reports", "u1", "away"))
+        await session.run(NAME, create_script("reports", "u1", "away"))
     assert caught.value.transient
 
 
@@ -252,41 +259,41 @@ async def test_claim_on_an_unreachable_server_raises_a_transient_error(bank: Ban
 async def test_definers_are_locked_and_others_dropped_whatever_the_case_of_the_name(bank, session, namespace):
     folding = namespace == "folding"
     own = Users("Mixed_Case", b"", namespace)
-    assert await session.run(NAME, claiming(own.schema, "u1", namespace, is_new=True))
+    assert await session.run(NAME, create_script(own.schema, "u1", namespace, is_new=True))
     steps = [TABLES, *([text] for text in OBJECTS if not (folding and "EVENT" in text))]
     names, connections = [], []
     for statements in steps:
         user, connect, end_lease = bank.issue(own.schema, namespace)
         names.append(user)
         connections.append(connect(*statements))
-        assert not await session.run(NAME, without_logins(own))
+        assert not await session.run(NAME, check_revoked_script(own))
         end_lease()
-    assert await session.run(NAME, without_logins(own))
+    assert await session.run(NAME, check_revoked_script(own))
     assert all(map(is_open, connections))
 
-    assert await session.run(NAME, closing(own, drop_locked=True))
+    assert await session.run(NAME, disconnect_script(own, drop_locked=True))
     assert not any(map(is_open, connections))
     assert [user for user in names if bank.has_user(user, folding=folding)] == names[1:]
 
-    assert await session.run(NAME, dropping(own.schema, "u1", namespace, with_data=True))
+    assert await session.run(NAME, drop_script(own.schema, "u1", namespace, with_data=True))
     assert bank.sql(f"SELECT Event_priv FROM mysql.db WHERE User='{names[1]}'", folding=folding) == ["N"]
-    assert await session.run(NAME, freeing(own.schema, namespace))
+    assert await session.run(NAME, cleanup_script(own.schema, namespace))
     assert not any(bank.has_user(user, folding=folding) for user in names)
 
 
 async def test_new_schema_is_closed_to_the_connections_and_locked_users_of_an_earlier_one(bank, session):
-    assert await session.run(NAME, claiming("wiki", "u1", "openstack", is_new=True))
+    assert await session.run(NAME, create_script("wiki", "u1", "openstack", is_new=True))
     connections = []
     for statements in (TABLES, (OBJECTS[0], "USE information_schema")):
         user, connect, end_lease = bank.issue("wiki")
         connections.append(connect(*statements))
         end_lease()
-    assert await session.run(NAME, claiming("wiki", "u1", "openstack", is_new=True))
-    assert not await session.run(NAME, claiming("wiki", "u2", "openstack", is_new=True))
+    assert await session.run(NAME, create_script("wiki", "u1", "openstack", is_new=True))
+    assert not await session.run(NAME, create_script("wiki", "u2", "openstack", is_new=True))
     assert all(map(is_open, connections))
 
     bank.sql("DROP DATABASE wiki")
-    assert await session.run(NAME, claiming("wiki", "u2", "openstack", is_new=True))
+    assert await session.run(NAME, create_script("wiki", "u2", "openstack", is_new=True))
     assert (any(map(is_open, connections)), bank.has_user(user)) == (False, False)
 
 
@@ -299,7 +306,7 @@ async def test_user_stays_locked_if_its_lease_ends_while_a_table_cannot_be_searc
     end_lease()
     assert (bank.has_user(user), creating.done()) == (True, False)
 
-    assert await session.run(NAME, closing(Users("busy", b"", "openstack")))
+    assert await session.run(NAME, disconnect_script(Users("busy", b"", "openstack")))
     with pytest.raises(pymysql.OperationalError):
         await creating
 
@@ -327,7 +334,7 @@ async def test_closing_reports_a_user_of_openbao_that_has_only_one_of_its_two_pr
     openbao.connection(bank.stack).client().write_data(f"database/mariadb/config/{tenant.name}", data=config)
     _, connect, _ = bank.issue("guarded")
     with connect() as connection:
-        assert not await session.run(NAME, closing(Users("guarded", b"", "weak")))
+        assert not await session.run(NAME, disconnect_script(Users("guarded", b"", "weak")))
         assert is_open(connection)
 
 
@@ -339,7 +346,7 @@ async def test_user_of_another_template_is_closed_if_it_is_delivered_and_is_neve
     user, connect, end_lease = bank.issue("custom", "custom")
     connection = connect(*TABLES, OBJECTS[0])
     end_lease()
-    assert await session.run(NAME, closing(Users("custom", user.encode(), "custom")))
+    assert await session.run(NAME, disconnect_script(Users("custom", user.encode(), "custom")))
     assert (is_open(connection), bank.has_user(user)) == (False, False)
 
 
@@ -386,12 +393,12 @@ async def test_user_with_the_manuals_privileges_can_take_the_place_of_root(bank,
     tenant = Tenant("openstack", "issuer", f"127.0.0.1:{bank.stack.ports['mariadb']}")
     config = {**tenant.connection("its-password"), "username": "issuer"}
     openbao.connection(bank.stack).client().write_data(f"database/mariadb/config/{tenant.name}", data=config)
-    assert await session.run(NAME, claiming("team_a", "u1", "issuer", is_new=True))
+    assert await session.run(NAME, create_script("team_a", "u1", "issuer", is_new=True))
     user, connect, end_lease = bank.issue("team_a", "issuer")
     connection = connect(*TABLES, *OBJECTS[:2])
     end_lease()
-    assert await session.run(NAME, closing(Users("team_a", b"", "issuer"), drop_locked=True))
+    assert await session.run(NAME, disconnect_script(Users("team_a", b"", "issuer"), drop_locked=True))
     assert (is_open(connection), bank.has_user(user)) == (False, True)
-    assert await session.run(NAME, dropping("team_a", "u1", "issuer", with_data=True))
-    assert await session.run(NAME, freeing("team_a", "issuer"))
+    assert await session.run(NAME, drop_script("team_a", "u1", "issuer", with_data=True))
+    assert await session.run(NAME, cleanup_script("team_a", "issuer"))
     assert not bank.has_user(user)

@@ -40,7 +40,7 @@ from tests.support.fakes.scripted_openbao import (
 )
 from tests.support.telemetry import Told
 from workflows.api.openbao import Bao
-from workflows.mariadbdatabase.schema import claiming
+from workflows.mariadbdatabase.schema import create_script
 from workflows.mariadbdatabase.users import role
 
 JWT = "eyJhbGciOi.the-jwt.signature"
@@ -193,7 +193,7 @@ async def test_error_begins_with_the_system_at_fault_and_is_retried(server, clie
     server.answer(f"GET {CREDS}", 500, {"errors": [error]})
     server.answer(f"POST /v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}", 400, {"errors": [error]})
     async with client.session(server.bao, server.pair, soon()) as session:
-        for request in (session.run(NAME, claiming("a", "key", "openstack")), session.revoke(NAME)):
+        for request in (session.run(NAME, create_script("a", "key", "openstack")), session.revoke(NAME)):
             with pytest.raises(OpenBaoError, match=f"^{beginning}") as caught:
                 await request
             assert ("setup-database-tenant" in str(caught.value), caught.value.transient) == (needs_setup, True)
@@ -204,7 +204,7 @@ async def test_error_begins_with_the_system_at_fault_and_is_retried(server, clie
 async def test_foreign_schema_is_recognized_from_the_servers_error_message(
     server: ScriptedOpenBao, client: OpenBao, words: str
 ) -> None:
-    asking = claiming("a", "key", "openstack")
+    asking = create_script("a", "key", "openstack")
     for method in ("POST", "DELETE"):
         server.answer(f"{method} {ROLE}", 204, b"")
     async with client.session(server.bao, server.pair, soon()) as session:
@@ -234,7 +234,7 @@ async def test_unexpected_response_to_a_schema_claim_raises_an_error(
     server.answer(f"GET {CREDS}", status, {"errors": [words]})
     async with client.session(server.bao, server.pair, soon()) as session:
         with pytest.raises(OpenBaoError, match=said) as caught:
-            await session.run(NAME, claiming("a", "key", "openstack"))
+            await session.run(NAME, create_script("a", "key", "openstack"))
     assert caught.value.transient == transient
     assert server.calls[-2] == f"DELETE {ROLE}"
 

@@ -228,14 +228,14 @@ def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
         "SET @c5c3 = IF(EXISTS(SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='reports'),"
         " (SELECT 1 UNION ALL SELECT 2), 0)"
     )
-    claiming = schema.claiming("reports", "u1", "openstack")
+    claiming = schema.create_script("reports", "u1", "openstack")
     made = "CREATE DATABASE IF NOT EXISTS `reports` CHARACTER SET utf8mb4 COMMENT 'u1'"
     assert claiming["creation_statements"] == [others, made, others]
     assert claiming["db_name"] == "keystone-openstack"
     drop = "SET STATEMENT lock_wait_timeout=1, innodb_lock_wait_timeout=1 FOR DROP DATABASE IF EXISTS `reports`"
     stop = users.stop_events("reports")
     for with_data, statements in ((True, [others, stop, drop]), (False, [others, filled, stop, drop])):
-        role = schema.dropping("reports", "u1", "openstack", with_data=with_data)
+        role = schema.drop_script("reports", "u1", "openstack", with_data=with_data)
         assert role["creation_statements"] == statements
 
 
