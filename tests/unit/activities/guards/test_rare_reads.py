@@ -8,20 +8,33 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from activities.delivery import backup
-from activities.keystone import removal
-from activities.kinds import keystoneapplicationcredential
+from activities.keystone import credentials, removal
+from activities.kinds import controlplane, keystoneapplicationcredential, keystoneroleassignment
 from activities.kinds.rabbitmqvhost import children
 from activities.lockout import passes
+from activities.lockout.activity import Enforcer
 from activities.orders import cluster_names
 from activities.orders.cluster_names import ClusterNames, Match
 from activities.orders.planes import plane_of_tenant
 from activities.projection import claims
+from activities.projection.errors import Moved
+from activities.step.context import StepContext
 from tests.support import clock
 from tests.unit.activities.guards.steps import context
-from tests.unit.workflows.guards.objects import ORDER, PLANE, foreign, live, secret, seen, with_spec
+from tests.unit.workflows.guards.objects import (
+    ORDER,
+    PLANE,
+    foreign,
+    imported,
+    live,
+    secret,
+    seen,
+    unreported,
+    with_spec,
+)
 from tests.unit.workflows.test_database import plane
-from workflows.api.kinds import CONTROL_PLANE
-from workflows.reconcile.observed import reference_to
+from workflows.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_KEYSTONE_GROUP
+from workflows.reconcile.observed import reference, reference_to
 from workflows.registry import REGISTRY
 
 
@@ -86,3 +99,39 @@ async def test_credential_of_a_missing_user_is_revoked_without_its_login(monkeyp
     targets = AsyncMock(return_value={"user": [], "project": [Mock()], "role": []})
     monkeypatch.setattr(keystoneapplicationcredential.references, "targets", targets)
     assert await keystoneapplicationcredential._access_for_teardown(context()) is None
+
+
+@clock.virtual
+async def test_lockout_covers_every_registration_that_reaches_an_order() -> None:
+    registered = SimpleNamespace(linked=AsyncMock(return_value=set()), names=AsyncMock(return_value=("old", "new")))
+    lockout = Mock(cluster="new")
+    await Enforcer._with_other_names(SimpleNamespace(_registered=registered), lockout, Mock(orders=[Mock()]))
+    lockout.model_copy.assert_called_once_with(update={"other_names": {"old"}})
+
+
+@clock.virtual
+async def test_obsolete_step_keeps_the_record_of_a_refused_login(monkeypatch: pytest.MonkeyPatch) -> None:
+    ctx, drop = context(), AsyncMock()
+    monkeypatch.setattr(controlplane.probe, "is_refused", lambda *_: False)
+    monkeypatch.setattr(claims, "drop", drop)
+    ctx.guard.check.side_effect = Moved("obsolete")
+    with pytest.raises(Moved):
+        await controlplane._lift_refusal(ctx, Mock(), AsyncMock(seen=Mock()))
+    drop.assert_not_awaited()
+
+
+@clock.virtual
+async def test_revocation_fills_in_the_users_login(monkeypatch: pytest.MonkeyPatch) -> None:
+    projection, values = AsyncMock(), {"clouds.yaml": "login"}
+    monkeypatch.setattr(StepContext, "projection", projection)
+    monkeypatch.setattr(credentials, "read", AsyncMock())
+    await credentials.revoke(context(), Mock(values=values))
+    assert projection.await_args.kwargs["fill"].args == (values,)
+
+
+@clock.virtual
+async def test_domain_of_an_unresolved_group_is_read_to_identify_the_grant() -> None:
+    group = unreported(imported(KORC_KEYSTONE_GROUP, "group", name="staff", domainRef="domain"))
+    projection = AsyncMock(seen=seen(group))
+    await keystoneroleassignment._read_made_ids(context(), projection)
+    projection.get_missing.assert_awaited_with(reference(KORC_DOMAIN, PLANE.namespace, "domain"))
