@@ -1,4 +1,4 @@
-"""`python -m tests.bench`: time and cost of orders and their deletion, compared with the same children by hand.
+"""`python -m tests.bench`: time and cost of orders, compared with a script that applies the same children.
 
 Both methods alternate on the real stack within one run, so background load affects both. Compare the ratios. The first
 rounds warm the stack up and are discarded. Run it on an otherwise idle machine. With `--against COMMIT`, the orders are
@@ -162,12 +162,12 @@ def main() -> int:
     )
     parser.add_argument("--trace", action="store_true", help="only print a timeline of one order's API requests")
     parser.add_argument("--runs", type=int, default=20, help="rounds of one order at a time (20)")
-    parser.add_argument("--batch", type=_counts, default=[10, 200], help="sizes of batches, as in 10,200")
+    parser.add_argument("--batch", type=_counts, default=[10, 200], help="sizes of batches, or 0 for none (10,200)")
     parser.add_argument("--rounds", type=int, default=3, help="rounds of each batch (3)")
     parser.add_argument("--against", metavar="COMMIT", help="compare with this commit, in as many turns as --rounds")
-    parser.add_argument("--plain", action="store_true", help="by hand, name users and services at their creation")
+    parser.add_argument("--plain", action="store_true", help="let the script skip the rename that prevents adoption")
     parser.add_argument("--requests", action="store_true", help="also list the API server's and Keystone's requests")
-    parser.add_argument("--instance", default="bench", metavar="NAME")
+    parser.add_argument("--instance", default="bench", metavar="NAME", help="the instance of the local stack (bench)")
     parser.add_argument("--save", action="store_true", help=f"write the numbers to {RESULTS.name}/KIND.json")
     parser.add_argument("--down", action="store_true", help="take the instance down afterwards")
     args = parser.parse_args()

@@ -40,6 +40,7 @@ def main() -> None:
     digest = hashlib.sha256(b"".join((ROOT / file).read_bytes() for file in options.files)).hexdigest()
     log = ROOT / "build" / "mutants" / f"{digest[:12]}.jsonl"
     log.parent.mkdir(parents=True, exist_ok=True)
+    print(f"Testing {len(mutants)} mutants, which takes minutes. Progress: {log.with_suffix('.out')}", flush=True)
     for suite in SUITES:
         arguments = ((*suite, "-k", options.k), mutants, log, options.budget)
         process = multiprocessing.get_context("fork").Process(target=run_suite, args=arguments)
