@@ -94,7 +94,7 @@ standalone:
   # Temporal's UI on the pod's loopback, for `kubectl port-forward`. It has no login and answers under any host name.
   ui: true
   resources:
-    requests: {cpu: 350m, memory: 768Mi}
+    requests: {cpu: 500m, memory: 768Mi}
     limits: {memory: 2Gi}
 
 # Encrypts the payloads that Temporal stores. The Secret maps key ids to keys; activeKey is the id used for new payloads.
@@ -170,9 +170,9 @@ worker:
   # The audience of OpenBao's role c5c3-operator, if it has one. The token is then issued for that audience only.
   openBaoTokenAudience: ""
   # A restarted worker replays workflow histories, and each replay should finish within 10 s. With less CPU on a busy node, replays
-  # time out and orders are delayed.
+  # time out and orders are delayed. docs/measured.md has figures for sizing.
   resources:
-    requests: {cpu: 250m, memory: 256Mi}
+    requests: {cpu: 400m, memory: 320Mi}
     limits: {memory: 1Gi}
   podDisruptionBudget:
     enabled: true
