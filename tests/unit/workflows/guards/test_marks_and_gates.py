@@ -21,6 +21,7 @@ from tests.unit.workflows.guards.objects import (
     deleted,
     deleting,
     foreign,
+    imported,
     inputs,
     live,
     managed,
@@ -39,15 +40,19 @@ from workflows.api import lockout, probed
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_USER, PUSH_SECRET, SECRET
 from workflows.api.meta import Meta
+from workflows.api.orders.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
 from workflows.children.removal import SWEPT_WITH, decide_removal
 from workflows.controlplane import rivals
+from workflows.credentialrotation import decide as rotation
 from workflows.credentialrotation import targets
 from workflows.declaration import owners
 from workflows.delivery import backup, removal, store
-from workflows.keystone import declared, korc
+from workflows.delivery.secret import WantedSecret, decide_secret
+from workflows.keystone import declared, ids, korc
 from workflows.keystoneuser import manifests as user
+from workflows.reconcile import unknown
 from workflows.reconcile.decision import Act
-from workflows.reconcile.naming import CLAIMS, GRANT, order_named
+from workflows.reconcile.naming import CLAIMS, FIELD_MANAGER, GRANT, order_named
 from workflows.reconcile.observed import Body, Key
 from workflows.reconcile.ownership import includes
 from workflows.registry import REGISTRY
@@ -199,3 +204,47 @@ def test_rotation_waits_for_a_credential_that_is_missing_or_being_deleted() -> N
     assert not targets.admin_credential(
         PLANE, deleting(managed(KORC_APPLICATION_CREDENTIAL, "admin")), served=False
     ).works
+
+
+def test_label_that_is_removed_from_the_order_is_removed_from_its_secret() -> None:
+    body = CHILDREN.child(SECRET, "delivered")
+    wanted = WantedSecret(order=ORDER, marks=replace(MARKS, owner="uid-1"), body=body, data={}, credential_keys=())
+    owner = {"controller": True, "uid": "uid-1"}
+    labeled = with_meta(live(body), labels={**MARKS.labels, "shared": "true"}, owner_references=(owner,))
+    assert decide_secret(wanted, labeled, waiting="Waiting") is None
+    applied = {
+        "manager": FIELD_MANAGER,
+        "operation": "Apply",
+        "fieldsV1": {"f:metadata": {"f:labels": {"f:shared": {}}}},
+    }
+    decision = decide_secret(wanted, with_meta(labeled, managed_fields=(applied,)), waiting="Waiting")
+    assert decision is not None
+    assert writes(decision) == [(Act.APPLY, "delivered")]
+
+
+def test_unknown_child_keeps_exactly_the_children_that_it_refers_to() -> None:
+    for build in (managed, imported):
+        child = build(KORC_USER, "extra", name="ann", domainRef="domain", otherRef={"name": "other"})
+        assert unknown.names_to_keep([child], lambda name: name == "ann") == {child.metadata.name, "domain"}
+
+
+def test_user_with_its_real_name_does_not_count_as_unfinished() -> None:
+    assert ids.has_interim_name(managed(KORC_USER, "user", name="c5c3-new-1"))
+    assert not ids.has_interim_name(managed(KORC_USER, "user", name="ann"))
+
+
+def test_rotation_is_requested_again_only_with_remint_and_an_existing_credential() -> None:
+    begun = CredentialRotationStatus(last_triggered_generation=1, replaces="1")
+    target = targets.Target(title="", current="1", works=True, cause="")
+    missing = replace(target, missing=targets.false_verdict("Waiting", ""))
+    assert rotation.decide(CredentialRotationSpec(re_mint=True), 1, begun, target).request
+    assert not rotation.decide(CredentialRotationSpec(re_mint=True), 1, begun, missing).request
+    assert not rotation.decide(CredentialRotationSpec(), 1, begun, target).request
+
+
+def test_secret_with_keystones_ca_is_watched() -> None:
+    keystone = {"mode": "External", "external": {"caBundleSecretRef": {"name": "ca"}}}
+    verifying = ControlPlane(metadata=PLANE.metadata, spec={"services": {"keystone": keystone}})
+    assert set(declared.FOR_LOGINS.secrets(verifying)) ^ set(declared.FOR_LOGINS.secrets(PLANE)) == {
+        ("", "openstack", "ca")
+    }

@@ -28,13 +28,16 @@ from tests.unit.workflows.guards.objects import (
     synced,
     unreported,
     with_data,
+    with_meta,
     with_spec,
+    without_login,
 )
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.api.orders.keystoneservice import AccountStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase
+from workflows.delivery import backup
 from workflows.delivery.external_secrets import PREFLIGHT
 from workflows.keystone import korc
 from workflows.keystoneapplicationcredential.decide import password_state
@@ -45,6 +48,8 @@ from workflows.keystoneservice.accounts.password import wanted_password
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneuser import decide as user_order
 from workflows.keystoneuser import manifests as user_manifests
+from workflows.keystoneuser import reasons as user_reasons
+from workflows.keystoneuser import schedule as user_schedule
 from workflows.logins import passwords, schedule
 from workflows.logins.login import PasswordState
 from workflows.reconcile.observed import Body, reference_to
@@ -201,3 +206,54 @@ def test_paused_user_is_not_rotated_on_schedule() -> None:
     user = found(live(user_manifests.user(children, "ann", 1)), appliedPasswordRef=password.metadata.name)
     assert user_order.UserOrder(given).wanted(seen(user, password)).is_due
     assert not user_order.UserOrder(paused).wanted(seen(user, password)).is_due
+
+
+def test_scheduled_generation_is_reported_together_with_the_write_to_the_user() -> None:
+    scheduled = account(rotation={"mode": "Scheduled"})
+    status = AccountStatus(password_generation=1, next_password_rotation=NOW)
+    successor = with_data(live(passwords.secret(OWN, 2)), {"password": "two"})
+    user = annotated(aged(USER, 10**8), {"c5c3.io/keystone-id": USER.status.id})
+    children = user, PASSWORD, successor, FETCH, live(manifests.project(SERVICE, scheduled))
+    probing = decide_account(SERVICE, scheduled, status, seen(*children), Removing())
+    assert probing.fields["account"]["passwordGeneration"] == 1
+    (probe,) = created(probing)
+    probe = found(probe, name=USER.spec["resource"]["name"])
+    rotating = decide_account(SERVICE, scheduled, status, seen(*children, probe), Removing())
+    assert key(USER) in [write.key for write in rotating.writes]
+    assert rotating.fields["account"]["passwordGeneration"] == 2
+
+
+def test_disabled_user_does_not_report_that_its_old_password_still_works() -> None:
+    order = user_order.UserOrder(inputs(status={"passwordGeneration": 1}, passwordGeneration=2))
+    password = aged(with_data(live(passwords.secret(order.children, 2)), {"password": "x"}), 600)
+    user = reporting(live(user_manifests.user(order.children, order.name, 2)), REJECTED)
+    user = found(user, appliedPasswordRef=order.children.name("password-v1"))
+    for enabled in (True, False):
+        decision = user_order.decide(order, lambda *_: None, seen(declaring(user, enabled=enabled), password))
+        assert (decision.verdict.reason == user_reasons.ROTATION_REFUSED) is enabled
+
+
+def test_user_reports_when_its_password_expires() -> None:
+    order = user_order.UserOrder(inputs())
+    user = found(live(user_manifests.user(order.children, order.name, 1)), passwordExpiresAt="2040-01-01T00:00:00Z")
+    assert user_order.decide(order, lambda *_: None, seen(user)).fields["passwordExpiresAt"] == "2040-01-01T00:00:00Z"
+
+
+def test_deletion_of_a_users_child_is_unblocked_although_its_password_is_foreign() -> None:
+    order = user_order.UserOrder(inputs())
+    user = deleting(without_login(live(user_manifests.user(order.children, order.name, 1))))
+    password = foreign(live(passwords.secret(order.children, 1)))
+    assert [write.key for write in user_order.decide(order, lambda *_: None, seen(user, password)).writes] == [
+        key(user)
+    ]
+
+
+def test_leftover_push_secret_does_not_delay_a_rotation_if_backups_are_off() -> None:
+    order = user_order.UserOrder(inputs())
+    content = dict.fromkeys(user_manifests.LAYOUT.keys, "x")
+    direct = backup.Delivery(
+        layout=user_manifests.LAYOUT, inputs=order.inputs, children=order.children, content=content, backs_up=False
+    )
+    source, delivered = (with_data(live(body), content) for body in direct.objects)
+    delivered = with_meta(delivered, owner_references=direct.delivered["metadata"]["ownerReferences"])
+    assert user_schedule.delay("team-a", (), direct, "", USER, seen(source, delivered, live(direct.push()))) is None

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 
-from tests.support.things import NOW, condition, plane
+from tests.support.things import ABSENT, NOW, condition, plane
 from tests.unit.workflows.guards.objects import (
     CHILDREN,
     ID,
     MARKS,
     NOT_FOUND,
+    OTHER_ID,
     PLANE,
     ago,
+    created,
     deleted,
     foreign,
     key,
@@ -19,15 +22,17 @@ from tests.unit.workflows.guards.objects import (
     reporting,
     secret,
     seen,
+    unreported,
     with_data,
     with_meta,
+    with_status,
     without_login,
     writes,
 )
 from workflows.api import probed
 from workflows.api.child import Child
-from workflows.api.controlplane import ControlPlane
-from workflows.controlplane import decide, manifests, rivals
+from workflows.api.controlplane import ACCEPT, ControlPlane
+from workflows.controlplane import decide, logins, manifests, reasons, rivals
 from workflows.controlplane.probing import Probing, last_success_holds
 from workflows.reconcile.decision import Act
 
@@ -122,3 +127,54 @@ def test_unrecorded_success_counts_only_while_the_spec_and_korcs_secrets_are_unc
     assert last_success_holds(probing, seen(*LOGINS))
     assert not last_success_holds(probing, seen())
     assert not last_success_holds(replace(probing, children=CHILDREN._replace(plane=plane(ready=False))), seen(*LOGINS))
+
+
+def test_move_to_another_keystone_is_recorded_and_discards_an_unused_domain_import() -> None:
+    state = seen(record(), *LOGINS, with_status(PROBE, id=OTHER_ID), DOMAIN)
+    assert writes(decide.decide_plane(PROBING, state)) == [(Act.DELETE, "domain-default"), (Act.APPLY, probed.SUFFIX)]
+    accepting = CHILDREN._replace(plane=with_meta(PLANE, annotations={ACCEPT: OTHER_ID}))
+    (recorded,) = created(decide.decide_plane(replace(PROBING, children=accepting, has_children=True), state))
+    assert PROBING.record(seen(recorded)).keystone_id == OTHER_ID
+
+
+def test_clouds_yaml_is_accepted_only_for_the_admin_user_in_the_spec() -> None:
+    def is_accepted(user: str) -> bool:
+        cloud = {"auth": {"auth_url": PLANE.auth_url, "username": user}, "region_name": PLANE.region}
+        source = logins.LoginSource(uid="1", text=json.dumps({"clouds": {PLANE.cloud_name: cloud}}), is_korcs=True)
+        return logins.check_source(PLANE, source, "") is None
+
+    assert is_accepted("admin")
+    assert is_accepted("Admin")
+    assert not is_accepted("ann")
+
+
+def test_record_names_a_ca_certificate_only_if_the_probe_used_one() -> None:
+    for data, expected in (({}, ""), ({"cacert": "x"}, CHILDREN.name("login-new"))):
+        probing = replace(PROBING, for_probe=PROBING.for_probe | data)
+        (recorded,) = created(decide.decide_plane(probing, seen(PROBE)))
+        assert probing.record(seen(recorded)).external.ca_bundle_secret_ref.name == expected
+
+
+def test_plane_is_ready_only_with_an_available_domain_import() -> None:
+    def is_ready(domain: Child) -> bool:
+        return decide.decide_plane(PROBING, seen(record(), *LOGINS, PROBE, domain)).verdict.status
+
+    assert is_ready(DOMAIN)
+    assert is_ready(foreign(DOMAIN))
+    assert not is_ready(unreported(DOMAIN))
+
+
+def test_domain_name_can_be_corrected_if_it_is_unused_or_does_not_exist() -> None:
+    def is_rejected(*children: Child, has_children: bool) -> bool:
+        edited = CHILDREN._replace(plane=plane(domainName="Other"))
+        probing = replace(PROBING, children=edited, has_children=has_children)
+        return decide.decide_plane(probing, seen(record(), *children)).verdict.reason == reasons.DOMAIN_MISMATCH
+
+    assert is_rejected(has_children=True)
+    assert not is_rejected(has_children=False)
+    assert not is_rejected(unreported(DOMAIN, ABSENT), has_children=True)
+
+
+def test_admin_probe_imports_the_recorded_role_or_a_placeholder_id() -> None:
+    assert manifests.probe(CHILDREN, "new", ID)["spec"]["import"] == {"id": ID}
+    assert manifests.probe(CHILDREN, "new")["spec"]["import"] == {"id": manifests.NO_ROLE}

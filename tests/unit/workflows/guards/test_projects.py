@@ -14,9 +14,11 @@ from tests.unit.workflows.guards.objects import (
     OTHER_ID,
     OUTDATED,
     PLANE,
+    aged,
     allowing,
     annotated,
     declaring,
+    deleted,
     deleting,
     detached,
     foreign,
@@ -139,3 +141,14 @@ def test_order_claims_only_a_project_that_it_has_created() -> None:
 def test_imported_project_is_detached_before_anything_else() -> None:
     project = declaring(PROJECT, tags=["c5c3-order-1"])
     assert writes(removal.decide(inputs(), MARKS, seen(project, IMPORTER))) == [(Act.PATCH, "project")]
+
+
+def test_existing_project_is_reported_in_keystones_spelling_but_never_under_another_name() -> None:
+    for name, expected in ((ORDER.name.upper(), ORDER.name.upper()), ("another-tenants", ORDER.name)):
+        assert decide_on(found(IMPORT, name=name), DOMAIN, existing=True).fields["projectName"] == expected
+
+
+def test_domain_is_imported_again_only_if_the_project_differs_from_its_entry() -> None:
+    domain = aged(DOMAIN, 3600)
+    assert deleted(decide_on(found(IMPORT, domainID=OTHER_ID), domain, existing=True)) == ["domain"]
+    assert not deleted(decide_on(found(IMPORT, enabled=False), domain, existing=True))

@@ -43,10 +43,12 @@ from workflows.api.orders.keystoneuser import KeystoneUserStatus
 from workflows.children.removal import Removing
 from workflows.keystone import findings, membership
 from workflows.keystone.ids import Grant
+from workflows.keystone.resync.record import request_inspection
 from workflows.keystone.teardown.revocation import REVOKES
 from workflows.keystoneproject.manifests import imported_project
 from workflows.keystoneroleassignment import claim, duplicates, group, manifests
 from workflows.keystoneroleassignment.decide import Request, decide
+from workflows.keystoneuser.scope import ProjectScope, project_scope
 from workflows.reconcile.decision import Act
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.observed import Body
@@ -227,3 +229,39 @@ def test_outdated_claim_is_released_and_a_foreign_assignment_gets_none() -> None
     former = lease(GRANT._replace(role=OTHER_ID))
     assert deleted(decide(REQUEST, seen(ROLE, USER, PROJECT, former))) == [former.metadata.name]
     assert not decide(REQUEST, seen(ROLE, USER, PROJECT, foreign(ASSIGNMENT))).writes
+
+
+def test_groups_role_is_inspected_only_if_the_order_had_lost_its_claim() -> None:
+    request = replace(REQUEST, member=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    assignment = found(live(request.assignment), roleID=ID, groupID=ID, projectID=ID)
+    (inspection,) = request_inspection(assignment)
+    assert inspection in decide(request, seen(ROLE, PROJECT, assignment)).writes
+    renamed = with_spec(lease(GRANT._replace(to_group=True)), holderIdentity="former")
+    assert writes(decide(request, seen(ROLE, PROJECT, assignment, renamed))) == [(Act.PATCH, renamed.metadata.name)]
+
+
+def test_foreign_import_of_a_lost_group_is_not_deleted() -> None:
+    domain = found(live(manifests.domain(CHILDREN, GROUP)), name="Default")
+    devs = reporting(found(live(manifests.group(CHILDREN, GROUP)), name="devs"), succeeded(60))
+    failing = unreported(ASSIGNMENT, retrying("Could not find group"))
+    for child, expected in ((devs, ["group"]), (foreign(devs), []), (deleting(devs), [])):
+        assert (
+            deleted(group.decide_group(GROUP, REQUEST.assignment, CHILDREN, seen(domain, child, failing))) == expected
+        )
+
+
+def test_unready_project_stays_in_a_users_secret_but_makes_the_delivery_unready() -> None:
+    for status in ("True", "False"):
+        project = sibling("atlas", projectName="atlas", conditions=[{"type": "ProjectReady", "status": status}])
+        scope = project_scope(inputs(), "atlas", {"project": [project], "role": [sibling("member", roleID=ID)]})
+        assert replace(scope, refused=None) == ProjectScope("atlas")
+        assert (scope.refused is None) is (status == "True")
+
+
+def test_lost_claim_is_taken_again_while_a_groups_role_is_being_revoked() -> None:
+    request = replace(REQUEST, member=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    record = annotated(
+        imported(KORC_ROLE, "assignment-probe"), {REVOKES: json.dumps(request.assignment["spec"]["resource"])}
+    )
+    state = seen(ROLE, PROJECT, live(manifests.group(CHILDREN, GROUP)), record)
+    assert created(decide(request, state)) == [lease(GRANT._replace(to_group=True))]

@@ -16,12 +16,15 @@ from tests.unit.workflows.guards.objects import (
     OTHER_ID,
     OUTDATED,
     PLANE,
+    aged,
     ago,
     annotated,
     created,
     declaring,
+    deleted,
     deleting,
     foreign,
+    found,
     imported,
     inputs,
     key,
@@ -54,9 +57,10 @@ from workflows.keystone.services.catalog import decide_endpoints, kept_endpoints
 from workflows.keystone.teardown.revocation import REVOKES
 from workflows.keystonecatalogentry import decide as catalog_entry
 from workflows.keystonecatalogentry import service_type
-from workflows.keystoneservice import identity, manifests, sweep, unserved
+from workflows.keystoneservice import identity, legacy, manifests, sweep, unserved
 from workflows.keystoneservice.accounts.account import decide_account
 from workflows.keystoneservice.accounts.roles import decide_roles
+from workflows.keystoneservice.kind import PROVISION_CATALOG
 from workflows.logins import passwords
 from workflows.reconcile.decision import Act
 
@@ -247,3 +251,60 @@ def test_catalog_entry_claims_its_service_name() -> None:
         return catalog_entry.reported_claim(ORDER, inputs(serviceType="dns", endpoints=[], **spec).order, PLANE)
 
     assert claim() == claim(serviceName=ORDER.name) != claim(serviceName="other")
+
+
+def test_unanswered_probe_is_not_taken_for_an_own_endpoint_without_an_id() -> None:
+    def decide(*children: Child) -> ChildState:
+        return endpoints.decide_unused([PLAIN_BODY], CHILDREN, seen(unreported(REGIONAL), *children))
+
+    (probe,) = created(decide())
+    (proof,) = created(decide(unreported(probe, ABSENT)))
+    assert decide(unreported(probe, ABSENT), proof).ready
+    assert not decide(unreported(probe), proof).ready
+
+
+def test_only_the_orders_own_probe_of_the_same_endpoint_shows_another_region() -> None:
+    def check(*children: Child) -> ChildState:
+        return endpoints.check_in_place(PLAIN_BODY, PLAIN, CHILDREN, seen(PLAIN, *children))
+
+    (probe,) = created(check())
+    probe = aged(found(probe, region="Elsewhere"), 3600)
+    assert deleted(check(probe)) == ["endpoint-public-probe"]
+    assert not check(foreign(probe)).writes
+    assert "Elsewhere" in check(probe).message
+    assert "Elsewhere" not in check(with_status(probe, id=OTHER_ID)).message
+
+
+def test_plain_endpoint_is_read_by_name_until_it_has_a_successor() -> None:
+    assert PLAIN_BODY in ENTRY.read_by_name(seen(SERVICE))
+    assert PLAIN_BODY not in ENTRY.read_by_name(seen(SERVICE, REGIONAL))
+
+
+def test_plain_endpoint_is_handed_over_unless_it_is_already_being_deleted() -> None:
+    successor = annotated(with_status(REGIONAL, id=ID), {"c5c3.io/keystone-id": ID})
+    assert endpoint_writes(PLAIN, successor) == [(Act.DETACH, "endpoint-public")]
+    assert not endpoint_writes(deleting(PLAIN), successor)
+
+
+def test_lost_region_is_noticed_although_all_endpoints_exist() -> None:
+    assert (Act.UNLATCH, "region") in endpoint_writes(REGIONAL, reporting(REGION, NOT_FOUND))
+
+
+def test_reserved_service_name_is_rejected_only_for_a_new_service() -> None:
+    order = catalog_entry.EntryOrder(ref=ORDER, entry=replace(ENTRY, name="keystone"), exclusive=None)
+    assert "reserves" in catalog_entry.decide(order, seen()).verdict.message
+    assert "reserves" not in catalog_entry.decide(order, seen(live(order.entry.service))).verdict.message
+
+
+def test_leftover_claim_does_not_keep_the_import_of_another_project() -> None:
+    previous = found(live(manifests.project(OWNER, account(project="old"))), name="old")
+    wanted = account(project="new")
+    claims = frozenset({manifests.project_claim(OWNER, wanted)})
+    assert identity.former_identity(OWNER, wanted, seen(previous), claims).names == {previous.metadata.name}
+
+
+def test_replay_skips_an_undeclared_block_only_after_its_children_were_removed() -> None:
+    for status in ("True", "False"):
+        ready = {"type": "CatalogReady", "status": status, "observedGeneration": inputs().order.generation}
+        outcome = legacy.outcome_without_activity(PROVISION_CATALOG, inputs(status={"conditions": [ready]}).order)
+        assert (outcome is not None) is (status == "True")

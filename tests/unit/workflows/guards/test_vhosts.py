@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.things import condition
+from tests.support.things import NOW, condition
 from tests.unit.workflows.guards.objects import (
     CHILDREN,
     ORDER,
@@ -19,6 +19,7 @@ from tests.unit.workflows.guards.objects import (
     deleted,
     deleting,
     foreign,
+    inputs,
     live,
     reporting,
     secret,
@@ -31,15 +32,17 @@ from tests.unit.workflows.guards.objects import (
     writes,
 )
 from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
 from workflows.api.rotation import CredentialStatus, Schedule
 from workflows.children.manifests import REVOKED, Manifests
 from workflows.children.removal import Removing
 from workflows.delivery.address import Address
 from workflows.rabbitmqvhost import provision, reasons, removal, repair, topology
-from workflows.rabbitmqvhost.bus import Answers, LoginResult, LoginState
+from workflows.rabbitmqvhost.bus import Answers, LoginResult, LoginState, cluster_name
 from workflows.rabbitmqvhost.cluster import Bus
-from workflows.rabbitmqvhost.topology import MADE_FOR, STRAY, TAG, Topology
+from workflows.rabbitmqvhost.kind import KIND
+from workflows.rabbitmqvhost.topology import MADE_FOR, STRAY, TAG, IssuedUser, Topology
 from workflows.rabbitmqvhost.users import UNUSED_SINCE, Users, UserTerms
 from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.observed import Body, fingerprint, reference
@@ -250,3 +253,75 @@ def test_order_is_requeued_and_confirms_no_revocation_while_work_is_left() -> No
     revoking = decide(SECOND, *children, annotated(VHOST, {REVOKED: "1"}), PERMISSION[1])
     assert revoking.verdict.requeue_after
     assert not revoking.fields["revokedGeneration"]
+
+
+def test_vhost_is_changed_to_retain_even_while_the_broker_cannot_answer() -> None:
+    decision = decide(NONE, DROPPING, retains=True, error="timeout")
+    assert [child.spec["deletionPolicy"] for child in created(decision)] == ["retain"]
+
+
+def test_foreign_vhost_is_reported_even_while_the_broker_cannot_answer() -> None:
+    assert decide(SECOND, foreign(VHOST), *generation(2), error="timeout").verdict.reason == reasons.ERROR
+
+
+def test_order_stays_ready_during_a_rotation_unless_the_broker_rejects_the_next_user() -> None:
+    for message, expected in (("timeout", True), ("Error 400", False)):
+        successor = synced(TOPOLOGY.user(3), "False", message)
+        assert decide(SECOND, VHOST, *generation(2), PASSWORD[3], successor, declared=3).verdict.status is expected
+
+
+def test_paused_order_reports_a_lost_user_and_does_not_replace_it() -> None:
+    paused, state = replace(terms(), paused=True), seen(VHOST, *generation(2), deleting(USER[2]))
+    decision = provision.decide(paused, SECOND, state, retains=False)
+    assert not decision.verdict.status
+    assert not created(decision)
+
+
+def test_order_is_requeued_once_the_previous_users_grace_period_is_over() -> None:
+    for end, expected in ((ago(-60), False), (ago(1), True)):
+        status = SECOND.model_copy(update={"previous_generation": 1, "previous_delete_at": end})
+        decision = decide(status, VHOST, *generation(1), *generation(2), delivered(1), permitted=frozenset({1, 2}))
+        assert bool(decision.verdict.requeue_after) is expected
+
+
+def test_new_connection_restarts_the_checks_before_an_old_user_is_deleted() -> None:
+    (reset,) = users(USER[1], UNUSED, connected=frozenset({1})).old_users[1].writes
+    permission = annotated(UNUSED, reset.body["metadata"]["annotations"])
+    assert users(USER[1], permission).old_users[1].keep
+    assert not users(USER[1], permission, connected=frozenset({1})).old_users[1].writes
+
+
+def test_loss_of_the_vhost_is_recorded_and_its_repair_is_repeated_after_a_pause() -> None:
+    lost = terms(logins={2: LoginResult(LoginState.NO_VHOST)})
+    (request,) = provision.decide(lost, SECOND, seen(VHOST, *generation(2)), retains=False).writes
+    vhost = annotated(VHOST, request.body["metadata"]["annotations"])
+    assert repair.lost_at(vhost) == NOW
+    assert repair.lost_at(None) is None
+    for now, expected in ((NOW, []), (ago(-60), [(Act.PATCH, "vhost")])):
+        assert writes(provision.decide(lost, SECOND, seen(vhost, *generation(2), now=now), retains=False)) == expected
+
+
+def test_only_names_that_an_order_generates_are_traced_back_to_a_vhost() -> None:
+    vhost = "shop-0123abcd"
+    user = with_meta(USER[2], name=f"{vhost}-vhost-user-v2")
+    assert IssuedUser.parse(f"{vhost}-v2") == IssuedUser.of_child(user) == IssuedUser(vhost, 2)
+    assert IssuedUser.parse("nova-v2") is IssuedUser.of_child(with_meta(user, name="nova")) is None
+    assert topology.vhost_of(with_meta(VHOST, name=f"{vhost}-vhost-vhost")) == vhost
+    assert topology.vhost_of(with_meta(VHOST, name="nova")) == ""
+
+
+def test_user_of_a_generation_that_the_status_lacks_counts_as_a_leftover() -> None:
+    keeps = KIND.identity.keeps(ORDER, inputs(status={"passwordGeneration": 2}).order)
+    prefix = topology.marks(ORDER, "").prefix
+    assert [suffix for suffix in ("vhost", "user-v1", "user-v2") if not keeps(prefix + suffix)] == ["user-v1"]
+
+
+def test_deleted_plane_names_no_broker() -> None:
+    assert cluster_name(None) == ""
+
+
+def test_planes_broker_is_watched() -> None:
+    spec = {"infrastructure": {"messaging": {"clusterRef": {"name": "rabbitmq"}}}}
+    watched = KIND.plane.follows[RABBITMQ_CLUSTER]
+    assert list(watched(ControlPlane(metadata=PLANE.metadata, spec=spec))) == [("", "openstack", "rabbitmq")]
+    assert not list(watched(PLANE))
