@@ -31,7 +31,7 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
     ref = ctx.plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
-        return f"ControlPlane {ctx.plane.key} names a store of kind {ref['kind']!r}, which does not exist."
+        return f"ControlPlane {ctx.plane.key} references a secret store of unknown kind {ref['kind']!r}."
     named = f"{kind.kind} {namespace}/{ref['name']}" if kind is SECRET_STORE else f"{kind.kind} {ref['name']}"
     try:
         store = await _read(ctx, namespace)
@@ -56,7 +56,7 @@ async def backup_fault(ctx: StepContext) -> str:
         return ""
     fault = await store_fault(ctx, ctx.plane.namespace)
     if fault and await _is_missing(ctx, ctx.plane.namespace):
-        fault += f" Without OpenBao, the platform team turns the backup off ({settings.NO_BACKUP})."
+        fault += f" To run without OpenBao, the platform team must disable backups ({settings.NO_BACKUP})."
     return fault
 
 

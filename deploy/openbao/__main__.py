@@ -1,17 +1,17 @@
-"""Prepare an OpenBao for the product, and print each object that is written or
-kept. Every step can be repeated. Existing roles, policies and configuration
-are kept, except for the product's own policies.
+"""Configure OpenBao for c5c3-orders, and print each object that is written or
+kept. Every step is safe to repeat. Existing roles, policies and configuration
+are kept, except for the operator's own policies.
 
-  setup-secret-engines   mounts: kv-v2, pki, database/mariadb, barbican
-  setup-auth             kubernetes and approle mounts, roles
-  setup-policies         policies (after setup-auth)
-  all                    the three, in this order
-  setup-operator         binds the product's role to another ServiceAccount
-  setup-database-tenant  the database connections of a ControlPlane
-  setup-eso-tenant       the External Secrets store of a namespace
+  setup-secret-engines   mount kv-v2, pki, database/mariadb and barbican
+  setup-auth             create the kubernetes and approle mounts, and roles
+  setup-policies         write the policies (run after setup-auth)
+  all                    run the three steps above, in order
+  setup-operator         bind the operator's role to another ServiceAccount
+  setup-database-tenant  configure the database connections of a ControlPlane
+  setup-eso-tenant       create the External Secrets store for a namespace
 
-All input comes from the command line, secrets by file ("-" is standard
-input). The environment is ignored.
+All settings are passed as arguments, and secrets are read from files ("-" is
+standard input). Environment variables are ignored.
 """
 
 from __future__ import annotations
@@ -37,16 +37,16 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
     steps = top.add_subparsers(dest="step", required=True, metavar="STEP")
     for name in (*STEPS, "setup-operator", "setup-database-tenant", "setup-eso-tenant"):
         step = steps.add_parser(name)
-        step.add_argument("--url", required=True, help="OpenBao's address, https://openbao.shared-services.svc:8200")
+        step.add_argument("--url", required=True, help="OpenBao URL, such as https://openbao.shared-services.svc:8200")
         step.add_argument(
-            "--namespace", dest="openbao_namespace", metavar="NAME", help="A namespace of OpenBao, not of Kubernetes."
+            "--namespace", dest="openbao_namespace", metavar="NAME", help="OpenBao (not Kubernetes) namespace."
         )
         if name != "setup-eso-tenant":
-            step.add_argument("--ca", required=True, metavar="FILE", help="The authority of OpenBao's certificate.")
+            step.add_argument("--ca", required=True, metavar="FILE", help="CA certificate for verifying OpenBao.")
             step.add_argument("--cert", required=True, metavar="FILE", help="Client certificate.")
-            step.add_argument("--key", required=True, metavar="FILE", help="Key of the client certificate.")
+            step.add_argument("--key", required=True, metavar="FILE", help="Private key of the client certificate.")
             step.add_argument(
-                "--token-file", required=True, metavar="FILE", help="File with the token, - for standard input."
+                "--token-file", required=True, metavar="FILE", help="OpenBao token file, or - for standard input."
             )
         if name in ("setup-auth", "setup-policies", "all", "setup-database-tenant"):
             step.add_argument("--overwrite", action="store_true", help="Also replace existing roles and policies.")
@@ -55,26 +55,33 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
                 "--kubernetes-host", metavar="URL", default=Reviewer.host, help="The management cluster's API server."
             )
             step.add_argument(
-                "--kubernetes-ca", metavar="FILE", help="Its authority, where OpenBao does not run in that cluster."
+                "--kubernetes-ca",
+                metavar="FILE",
+                help="CA certificate of the API server. Required if OpenBao runs outside the management cluster.",
             )
-            step.add_argument("--reviewer-token-file", metavar="FILE", help="A token that may review tokens, likewise.")
+            step.add_argument(
+                "--reviewer-token-file",
+                metavar="FILE",
+                help="Kubernetes token with permission to create TokenReviews. Required with --kubernetes-ca.",
+            )
         if name in ("setup-auth", "all", "setup-operator"):
             step.add_argument("--operator-service-account", metavar="NAME", default="c5c3-operator")
             step.add_argument("--operator-namespace", metavar="NAME", default="c5c3-system")
         if name.endswith("-tenant"):
-            step.add_argument("namespace", help="The ControlPlane's namespace, or the one that gets the store.")
-            step.add_argument("--kubeconfig", required=True, metavar="FILE", help="The management cluster.")
-            step.add_argument("--context", metavar="NAME", help="The kubeconfig's context. Default: its current one.")
-            step.add_argument("--kubectl", default="kubectl", help="The kubectl to use.")
+            step.add_argument("namespace", help="Namespace of the ControlPlane, or in which to create the store.")
+            step.add_argument("--kubeconfig", required=True, metavar="FILE", help="Management cluster kubeconfig.")
+            step.add_argument("--context", metavar="NAME", help="Kubeconfig context. Default: the current context.")
+            step.add_argument("--kubectl", default="kubectl", help="Path to the kubectl binary.")
         if name == "setup-database-tenant":
             step.add_argument("plane", help="The ControlPlane's name.")
-            step.add_argument("--address", help="HOST:PORT of the MariaDB, where its Service is not reachable.")
+            step.add_argument("--address", help="HOST:PORT of MariaDB, if OpenBao cannot reach its Service.")
             step.add_argument(
                 "--server-address",
                 action="append",
                 default=[],
                 metavar="HOST:PORT",
-                help="Likewise for the pods of a MariaDB with replication or Galera: once for each, in their order.",
+                help="Address of a MariaDB server with replication or Galera, if OpenBao cannot reach its pod by name."
+                " Repeat for each pod, in pod order.",
             )
     return top
 
@@ -109,15 +116,15 @@ def _database_tenant(bootstrap: Bootstrap, options: argparse.Namespace) -> None:
     bootstrap.database_tenant(database, password)
     if database.servers and options.address and not options.server_address:
         print(
-            f"warning: OpenBao also has to reach each server, such as {database.servers[0].address}, to close"
-            " connections there. If it cannot, repeat this command with --server-address for each",
+            f"warning: OpenBao must also be able to reach each server, such as {database.servers[0].address}, to close"
+            " connections there. If it cannot, repeat this command with --server-address for each server",
             file=sys.stderr,
         )
 
 
 def _reviewer(options: argparse.Namespace) -> Reviewer:
     if bool(options.kubernetes_ca) != bool(options.reviewer_token_file):
-        raise BootstrapError("--kubernetes-ca and --reviewer-token-file are given together or not at all")
+        raise BootstrapError("--kubernetes-ca and --reviewer-token-file must be specified together")
     if not options.kubernetes_ca:
         return Reviewer(options.kubernetes_host)
     ca = _read(options.kubernetes_ca, lambda content: saved.pem(content).decode())

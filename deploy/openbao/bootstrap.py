@@ -154,8 +154,8 @@ class Bootstrap:
             return
         if there.get("disable_local_ca_jwt") and reviewer.jwt is None:
             raise BootstrapError(
-                f"{path} has an authority and a reviewer's token, which --kubernetes-host alone would delete: give"
-                " --kubernetes-ca and --reviewer-token-file as well"
+                f"{path} contains a CA certificate and a reviewer token, which --kubernetes-host alone would delete:"
+                " specify --kubernetes-ca and --reviewer-token-file as well"
             )
         try:
             self._write(path, reviewer.body())
@@ -173,12 +173,12 @@ class Bootstrap:
             self._write(f"{where}/{path}", body)
         elif found["type"] != body["type"]:
             raise BootstrapError(
-                f"{path} is mounted as {found['type']}, wanted {body['type']}: move that mount away first"
+                f"{path} is mounted as {found['type']}, expected {body['type']}: move that mount to another path first"
             )
         elif found["type"] == "kv" and (found.get("options") or {}).get("version") != "2":
             raise BootstrapError(
-                f"{path} is mounted as kv version 1, wanted version 2: move that mount away, or upgrade it with"
-                f" `bao kv enable-versioning {path}`, which changes the paths that its clients use"
+                f"{path} is mounted as kv version 1, expected version 2: move that mount to another path, or upgrade"
+                f" it with `bao kv enable-versioning {path}`, which changes the paths that its clients use"
             )
         else:
             self._report(f"kept  {where}/{path}")
@@ -202,6 +202,8 @@ class Bootstrap:
         try:
             return call()
         except hvac.exceptions.VaultError as error:
-            raise BootstrapError(f"OpenBao refused {path}: {'; '.join(error.errors or []) or error}") from None
+            raise BootstrapError(
+                f"OpenBao rejected the request for {path}: {'; '.join(error.errors or []) or error}"
+            ) from None
         except requests.exceptions.RequestException as error:
-            raise BootstrapError(f"OpenBao cannot be asked about {path}: {type(error).__name__}: {error}") from None
+            raise BootstrapError(f"OpenBao request for {path} failed: {type(error).__name__}: {error}") from None

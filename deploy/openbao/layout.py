@@ -80,7 +80,7 @@ OURS = frozenset({OPERATOR, BACKUP_DELETION, "order-db-dynamic"})
 def roles(operator_account: str = "c5c3-operator", operator_namespace: str = "c5c3-system") -> tuple[Role, ...]:
     """The roles on kubernetes/management. A database lease dies with the token that issued it, hence 72 h there."""
     if "*" in operator_account + operator_namespace:
-        raise ValueError("the operator's role is bound to one ServiceAccount in one namespace, never to *")
+        raise ValueError("the operator's role must be bound to one ServiceAccount in one namespace; * is not allowed")
     services = ("keystone", "glance", "placement", "barbican", "order")
     return (
         Role("eso-management", "external-secrets", "external-secrets", "eso-management", HOUR, 4 * HOUR),

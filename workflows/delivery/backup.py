@@ -169,7 +169,7 @@ def _check_backup(delivery: Delivery, seen: Seen) -> Decision | None:
     if not state.ready or live is None:
         return _not_ready(state)
 
-    message = f"{mention(push)} has not brought the current credential to OpenBao yet{ready_detail(live)}"
+    message = f"{mention(push)} has not pushed the current credential to OpenBao yet{ready_detail(live)}"
     if source_deleted(live):  # this PushSecret never pushes again, so a new one replaces it
         return _unsynced(message, write(Act.DELETE, push, exact=True))
     has_synced_since = live.status.synced_resource_version not in ("", synced_before)
@@ -202,7 +202,7 @@ def _check_secret(delivery: Delivery, seen: Seen) -> Decision | None:
 def _delivered(delivery: Delivery) -> Decision:
     body = delivery.delivered
     keys = list(delivery.wanted)
-    message = f"{mention(body)} on {delivery.inputs.ref.location} holds {', '.join(keys)}."
+    message = f"{mention(body)} on {delivery.inputs.ref.location} contains {', '.join(keys)}."
     return Decision(
         verdict=Verdict(type=DELIVERY_READY, status=True, reason=DELIVERED, message=message),
         fields={"secretName": body["metadata"]["name"], "secretKeys": keys},

@@ -179,9 +179,9 @@ def _encryption(
     if not name:
         if tls.mode.startswith("verify"):
             raise InvalidSetup(
-                f"spec.infrastructure.database.tls of the ControlPlane has the mode {tls.mode} and no"
-                " caBundleSecretRef, so OpenBao could not check the database's certificate: name the Secret with its"
-                " authority there"
+                f"spec.infrastructure.database.tls of the ControlPlane has mode {tls.mode} but no caBundleSecretRef,"
+                " so OpenBao cannot verify the database's certificate. Set caBundleSecretRef to the Secret that"
+                " contains the CA certificate"
             )
         return Encryption(needed=tls.mode != "prefer")
     data = (ca_secret or {}).get("data") or {}
@@ -204,7 +204,7 @@ def _servers(name: str, namespace: str, spec: Mapping[str, Any], addresses: Sequ
     # With one address twice, a server would confirm in the place of another.
     if not len(hosts) == len(addresses) == len(set(addresses)):
         raise InvalidSetup(
-            f"MariaDB {namespace}/{name} has {len(hosts)} servers: give --server-address {len(hosts)} times, with"
+            f"MariaDB {namespace}/{name} has {len(hosts)} servers: specify --server-address {len(hosts)} times, with"
             " different addresses, in the order of the pods"
         )
     return tuple(map(ServerAddress, addresses, hosts))

@@ -83,7 +83,7 @@ class Overlap:
         """Says why the generation no longer works, such as "has expired". Empty if it works."""
         child = self.credentials.get(number)
         if child is None or child.deleting:
-            return "is gone"
+            return "no longer exists"
         return "has expired" if self.expired(number) else ""
 
     @property

@@ -108,10 +108,13 @@ def _describe_outdated(wanted: WantedSecret, live: Child | None) -> str:
     live_data = live.data if live else {}
     differing = [key for key, digest in wanted.data.items() if live_data.get(key) != digest]
     if any(key in wanted.credential_keys for key in differing):
-        return f"{secret} does not hold the current credential yet."
+        return f"{secret} does not contain the current credential yet."
     if differing:
-        return f"{secret} holds the current credential, but has yet to get {', '.join(differing)}."
-    return f"{secret} holds the current credential, but has yet to be brought up to date."
+        return (
+            f"{secret} contains the current credential, but these keys have not been updated yet:"
+            f" {', '.join(differing)}."
+        )
+    return f"{secret} contains the current credential, but other updates to it are pending."
 
 
 def _refused(message: str) -> Decision:
@@ -137,12 +140,13 @@ def describe_foreign(order: OrderRef, live: Meta) -> str:
     named = f"Secret {live.namespace}/{live.name} on {order.location}"
     if kind := _other_kind(order, live):
         return (
-            f"{named} holds the credential of {kind} {order.key}, because the Secrets of both orders have one name."
-            f" Delete this {order.kind}, and order it under another name. Delete the Secret only if that order"
-            " is gone."
+            f"{named} contains the credential of {kind} {order.key}, because both orders use the same Secret name."
+            f" Delete this {order.kind} and recreate it under a different name. Delete the Secret only if the other"
+            " order no longer exists."
         )
     return (
-        f"{named} exists and was not made by this order, so it is left alone: delete it, or order under another name."
+        f"{named} already exists and is not owned by this order, so it is left unchanged. Delete the Secret, or use a"
+        " different order name."
     )
 
 
@@ -165,8 +169,8 @@ def is_another_orders(order: OrderRef, live: Meta) -> bool:
 
 
 def describe_immutable(secret: Body) -> str:
-    remedy = "Delete it, and the order makes it again."
-    return f"{mention(secret)} is immutable and cannot get the current credential. {remedy}"
+    remedy = "Delete it, and the operator will recreate it."
+    return f"{mention(secret)} is immutable and cannot be updated with the current credential. {remedy}"
 
 
 def delivering_marks(segment: str, order: OrderRef, uid: str) -> Marks:

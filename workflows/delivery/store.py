@@ -37,12 +37,20 @@ def release(push: Child | None) -> tuple[Write, ...]:
     if push is None or push.deleting or not deletes_copy(push):
         return ()
     change = {"metadata": {"annotations": {RELEASED: "true"}}, "spec": {"deletionPolicy": "None"}}
-    return (patch(reference_to(push), change, log="released a secret store that is being deleted"),)
+    return (
+        patch(
+            reference_to(push),
+            change,
+            log="updated a PushSecret so that it no longer blocks the deletion of its secret store",
+        ),
+    )
 
 
 def decide_restored(push: Child) -> ChildState:
     """Undoes `release`. Returns READY once deleting the PushSecret would delete its backup again."""
-    message = "it has released a deleted store, and External Secrets has yet to take charge of its backup again"
+    message = (
+        "it was detached from a deleted secret store, and External Secrets has not resumed managing its backup yet"
+    )
     if is_released(push):
         writes = (patch(reference_to(push), {"spec": {"deletionPolicy": "Delete"}}),)
         return ChildState(phase=Phase.WAITING, message=message, writes=writes)
@@ -56,9 +64,10 @@ def describe_deleted(store: Child) -> str:
     """Returns why a deleted store still exists, and the remedy. The text follows the store's name in a message."""
     patching = """--type merge -p '{"metadata":{"finalizers":null}}'"""
     return (
-        "is being deleted. External Secrets holds it for its PushSecrets, which the orders release by themselves. If a"
-        f" paused order or another PushSecret still holds it, run `{_kubectl('patch', store)} {patching}`. A served"
-        " plane then creates it again."
+        "is being deleted. External Secrets blocks the deletion while PushSecrets use the store. Orders detach their"
+        " PushSecrets automatically. If a paused order or another PushSecret still blocks the deletion, run"
+        f" `{_kubectl('patch', store)} {patching}`. If c5c3-orders manages the ControlPlane, it then recreates the"
+        " store."
     )
 
 
@@ -68,7 +77,7 @@ def describe_recheck(store: Child) -> str:
     It is for stores that the product may not write, and so cannot wake.
     """
     command = f"{_kubectl('annotate', store)} --overwrite force-sync=$(date +%s)"
-    return f"External Secrets checks it again within seven minutes, or at once after `{command}`."
+    return f"External Secrets checks it again within seven minutes, or immediately after you run `{command}`."
 
 
 def _kubectl(verb: str, store: Child) -> str:

@@ -86,10 +86,13 @@ def decide_credential(order: DatabaseOrder, seen: Seen, report: ServerReport = N
     if obstacle is not None:
         return replace(obstacle, fields=fields, writes=obstacle.writes or requests)
 
-    message = f"Schema {order.schema_name!r} exists, and role {order.role_name} issues credentials for it."
+    message = f"Schema {order.schema_name!r} exists, and OpenBao role {order.role_name} issues credentials for it."
     postponed_to = _refresh_postponed_to(order, seen)
     if postponed_to is not None:
-        message += f" The annotation {REFRESH} was used recently, and is served again at {rfc3339(postponed_to)}."
+        message += (
+            f" The annotation {REFRESH} was used recently, so the next requested refresh is postponed until"
+            f" {rfc3339(postponed_to)}."
+        )
     if report.lost_at is not None and seen.now < report.lost_at + LOSS_REPORTED:
         message += f" {_describe_loss(report.lost_at)}"
     if report.lost_key:
@@ -130,7 +133,9 @@ def must_revoke(order: DatabaseOrder, seen: Seen) -> bool:
 
 def revocation_due() -> Decision:
     """Sets `DatabaseReady` to False before a revocation, and has the order reconciled again at once."""
-    message = "All credentials are being revoked, as `rotate --now` has requested. A new one is fetched afterwards."
+    message = (
+        "All credentials are being revoked, as requested by `rotate --now`. A new credential will be fetched afterward."
+    )
     verdict = not_ready(reasons.DATABASE_READY, reasons.WAITING_FOR_CREDENTIALS, message, _REVOCATION_PAUSE)
     return Decision(verdict=verdict)
 
@@ -194,15 +199,14 @@ def _not_reported_ready(order: DatabaseOrder, body: Body, reason: str, state: Ch
     if body["kind"] == EXTERNAL_SECRET:
         meta = body["metadata"]
         message = (
-            f"No credential from {creds_path(order.role_name)} yet: {message}. Its events have the cause (kubectl -n"
-            f" {meta['namespace']} describe externalsecret {meta['name']}). The MariaDB may be down or read-only."
-            f" If its root password or CA has changed, or if CobaltCore has set it up in OpenBao, it needs"
-            f" {ONBOARDING} once more"
+            f"No credential from {creds_path(order.role_name)} yet: {message}. See its events for the cause (kubectl"
+            f" -n {meta['namespace']} describe externalsecret {meta['name']}). MariaDB may be down or read-only. If"
+            f" its root password or CA has changed, or if CobaltCore configured it in OpenBao, rerun {ONBOARDING}"
         )
         if len(order.ref.name) > _LONGEST_NAME and state.child and not state.child.status.refresh_time:
             message = (
-                f"metadata.name has more than {_LONGEST_NAME} characters, which External Secrets may refuse. If this"
-                f" lasts, order the database under a shorter name. {message}"
+                f"metadata.name has more than {_LONGEST_NAME} characters, which External Secrets may reject. If the"
+                f" problem persists, use a shorter order name. {message}"
             )
     return replace(wait(reason, f"{message}."), linger=True)
 
@@ -211,7 +215,7 @@ def _check_login(order: DatabaseOrder, seen: Seen) -> Decision | None:
     if has_login(order, seen):
         return None
     secret = manifests.credentials(order)
-    fault = "has no user name and password" if seen.of(secret) else "is yet to be written"
+    fault = "is missing the username or password" if seen.of(secret) else "has not been created yet"
     message = f"{mention(secret)} {fault} (from {creds_path(order.role_name)})."
     return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
 
@@ -221,9 +225,9 @@ def _check_age(order: DatabaseOrder, seen: Seen) -> Decision | None:
     if overdue_at is None or seen.now < overdue_at:
         return None
     message = (
-        f"{mention(manifests.external_secret(order))} was last refreshed at {refresh_time(order, seen)}, and the"
-        " credential that it fetched then ends after two days: see whether External Secrets runs, and read the events"
-        " of the ExternalSecret."
+        f"{mention(manifests.external_secret(order))} was last refreshed at {refresh_time(order, seen)}, and its"
+        " credential expires two days after that. Check that External Secrets is running, and see the ExternalSecret's"
+        " events."
     )
     return wait(reasons.REFRESH_OVERDUE, message)
 
@@ -234,7 +238,7 @@ def _check_access(order: DatabaseOrder, seen: Seen, dropped_user: str) -> Decisi
     assert secret is not None, "`_check_login` has passed"
     user = secret.data["username"]
     body = manifests.external_secret(order)
-    message = f"The delivered user was revoked or dropped on the MariaDB. {mention(body)} has yet to fetch a new one."
+    message = f"The delivered user was revoked or dropped in MariaDB. {mention(body)} has not fetched a new one yet."
     if user == _recorded(order, seen, REVOKED):
         return replace(wait(reasons.WAITING_FOR_CREDENTIALS, message), linger=True)
     if user == dropped_user:
@@ -245,16 +249,16 @@ def _check_access(order: DatabaseOrder, seen: Seen, dropped_user: str) -> Decisi
 
 def _describe_loss(lost_at: datetime) -> str:
     return (
-        f"The schema had been dropped, and was created again without its data at {rfc3339(lost_at)}. That happens after"
-        " a DROP DATABASE, or when its Database object is deleted manually. Restore the data from a backup."
+        f"The schema was dropped, and was recreated without its data at {rfc3339(lost_at)}. That happens after a DROP"
+        " DATABASE, or when its Database object is deleted manually. Restore the data from a backup."
     )
 
 
 def _describe_lost_mark(order: DatabaseOrder, key: str) -> str:
     return (
-        "The schema has lost its mark, as after a DROP DATABASE. So deletionPolicy Delete would keep its data, and a"
-        " re-created order would not get it back. Run this with the delivered login, and resync the order:"
-        f" {schema.set_owner_statement(order.schema_name, key)}."
+        "The schema is missing the comment that identifies its owner, for example after a DROP DATABASE. As a result,"
+        " deletionPolicy Delete would keep its data, and a recreated order could not reclaim it. Run this statement"
+        f" with the delivered credential, then resync the order: {schema.set_owner_statement(order.schema_name, key)}."
     )
 
 

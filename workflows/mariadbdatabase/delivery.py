@@ -40,7 +40,7 @@ OPEN_CONNECTIONS = (
     " worker's log has the cause. Ask the database's administrator to end them (SHOW PROCESSLIST, KILL)."
 )
 _CLOSED_CONNECTIONS = "Their connections are closed."
-_OBJECTS_STAY = "Views, triggers, routines and events that the old logins have created stay, and go on working."
+_OBJECTS_STAY = "Views, triggers, routines and events created by the revoked users are kept and continue to work."
 
 
 @dataclass(frozen=True)
@@ -82,8 +82,8 @@ def no_address(order: DatabaseOrder) -> Decision:
     where = f"cluster {order.ref.cluster!r}" if order.ref.cluster else "the management cluster"
     return _refuse(
         reasons.NOT_PUBLISHED,
-        f"The order is on {where}, where {inside.host}:{inside.port} is not reached: set spec.infrastructure"
-        f".publishedDatabaseEndpoint of ControlPlane {plane.key} to an address that is.",
+        f"The order is on {where}, which cannot reach {inside.host}:{inside.port}. Set"
+        f" spec.infrastructure.publishedDatabaseEndpoint of ControlPlane {plane.key} to a reachable address.",
     )
 
 
@@ -116,10 +116,10 @@ def url(order: DatabaseOrder, to: Address, user: bytes, password: bytes, *, tls:
 def decide_delivery(order: DatabaseOrder, content: Content, live: Child | None) -> Decision:
     """Returns `DeliveryReady`, the status and the next write. `live` is the Secret beside the order."""
     if CA in content.data and not content.data[CA]:
-        message = f"The database speaks TLS, and {_describe_ca_secret(order.plane)} has no {CA} to deliver."
+        message = f"The database uses TLS, but {_describe_ca_secret(order.plane)} has no {CA} to deliver."
         return _wait(reasons.WAITING_FOR_CA, message)
     if not all(content.data.get(key) for key in LOGIN_KEYS):
-        message = f"{mention(manifests.credentials(order))} has no user name and password to deliver."
+        message = f"{mention(manifests.credentials(order))} is missing the username or password."
         return _wait(reasons.WAITING_FOR_CREDENTIALS, message)
 
     wanted = WantedSecret(
@@ -145,7 +145,8 @@ def _delivered(order: DatabaseOrder, wanted: WantedSecret, content: Content) -> 
     )
     fields = {key: value for key, value in status.model_dump(mode="json", by_alias=True).items() if value}
     message = (
-        f"{mention(wanted.body)} holds {', '.join(keys)}; the database is reached at {to.host}:{to.port} from there."
+        f"{mention(wanted.body)} contains {', '.join(keys)}. The database address for this cluster is"
+        f" {to.host}:{to.port}."
     )
     if warning := _describe_unenforced_tls(order):
         message += f" {warning}"
@@ -160,18 +161,18 @@ def _describe_unenforced_tls(order: DatabaseOrder) -> str:
         return ""
     if ca_secret(order.plane) is None:
         return (
-            f"The plane names no CA for the database, so there is no {CA}, and a delivered {URL_KEY} does not enforce"
-            " TLS. Turn TLS on in your client."
+            f"The ControlPlane does not specify a CA for the database, so there is no {CA}, and a delivered {URL_KEY}"
+            " does not enforce TLS. Enable TLS in your client."
         )
     if order.spec.secret is not None and wants_url(order.spec) and not order.spec.secret.ca_file:
-        return f"The {URL_KEY} does not enforce TLS until spec.secret.caFile has the path at which you mount {CA}."
+        return f"The {URL_KEY} does not enforce TLS until spec.secret.caFile is set to the path where you mount {CA}."
     return ""
 
 
 def _describe_ca_secret(plane: ControlPlane) -> str:
     if name := ca_secret(plane):
         return f"Secret {plane.keystone_namespace}/{name}"
-    return f"no Secret (caBundleSecretRef of ControlPlane {plane.key} names none)"
+    return f"ControlPlane {plane.key} (whose caBundleSecretRef is not set)"
 
 
 def skipped(provision: Verdict) -> Verdict:

@@ -15,19 +15,20 @@ def dynamic(plane: ControlPlane) -> gates.Gate | None:
     if not plane.issues_credentials:
         return gates.Gate(
             reason=reasons.DYNAMIC_UNAVAILABLE,
-            message=f"ControlPlane {plane.key} issues no database credentials to orders: {_why_no_credentials(plane)}."
-            " Ask the platform team for a plane with databases, and order from that one instead.",
+            message=f"ControlPlane {plane.key} does not issue database credentials to orders:"
+            f" {_why_no_credentials(plane)}. Ask the platform team for a ControlPlane that offers databases, and"
+            " use that one instead.",
             requeue_after=REFRESH_SECONDS,
         )
     if not plane.db_credentials_ready:
         message = (
-            f"DBCredentialsReady of ControlPlane {plane.key} is not True yet; its database has to be onboarded with"
+            f"DBCredentialsReady of ControlPlane {plane.key} is not True yet. Its database must be onboarded with"
             f" {ONBOARDING}."
         )
         if reported := find(plane.status.conditions, DB_CREDENTIALS_READY):
-            message += f" It reads {reported.reason}."
+            message += f" The condition reports {reported.reason}."
         else:
-            message += f" If the plane has no operator of its own, {settings.serve(plane.namespace)}."
+            message += f" If no other operator manages this ControlPlane, {settings.serve(plane.namespace)}."
         return gates.Gate(reason=reasons.WAITING_FOR_DB_CREDENTIALS, message=message, requeue_after=WAIT_SECONDS)
     return None
 
@@ -36,7 +37,7 @@ def _why_no_credentials(plane: ControlPlane) -> str:
     if plane.external:
         return "its Keystone is External, so there is no shared database"
     if plane.spec.services.keystone.dedicated_backing_services.database is not None:
-        return "its Keystone has a database of its own (spec.services.keystone.dedicatedBackingServices)"
+        return "its Keystone has a dedicated database (spec.services.keystone.dedicatedBackingServices)"
     if plane.database is None or not plane.database.cluster_ref.name:
-        return "its database is not run by the plane (spec.infrastructure.database has no clusterRef)"
+        return "it does not manage its database (spec.infrastructure.database has no clusterRef)"
     return "its credentials are Static (credentialsMode)"

@@ -151,21 +151,24 @@ def describe_unrevoked(role: str) -> str:
     The text omits OpenBao's error, because each change of the text would cause a status write.
     """
     return (
-        f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
-        f" answer, refuses OpenBao or is read-only. The worker's log has the cause. If the MariaDB is gone for good,"
-        f" run `bao lease revoke -force -prefix {creds_path(role)}`"
+        f'OpenBao database role "{role}" to be removed. Its users cannot be dropped while MariaDB is unreachable, is'
+        " read-only or denies access to OpenBao. See the worker log for the cause. If the MariaDB server is"
+        f" permanently gone, run `bao lease revoke -force -prefix {creds_path(role)}`"
     )
 
 
 def describe_missing_certificate(plane_namespace: str) -> str:
     return (
-        f"cert-manager to issue Secret {plane_namespace}/{CLIENT}, without which the SQL users cannot be dropped. After"
-        " five minutes the deletion goes on, and the users work until their leases expire"
+        f"cert-manager to issue Secret {plane_namespace}/{CLIENT}, which is required to drop the database users. After"
+        " five minutes the deletion continues without it, and the users stay valid until their OpenBao leases expire"
     )
 
 
 def describe_unleased(schema_name: str, delivered: bytes) -> str:
-    return f"SQL users for which OpenBao has no lease to be locked. {users.describe_lock(schema_name, delivered)}"
+    return (
+        "database users to be locked manually, because OpenBao has no lease for them."
+        f" {users.describe_lock(schema_name, delivered)}"
+    )
 
 
 def describe_awaited(pods: Sequence[str], end: datetime) -> str:
@@ -178,18 +181,19 @@ def describe_awaited(pods: Sequence[str], end: datetime) -> str:
 
 def describe_unchecked(schema_name: str) -> str:
     return (
-        f"the MariaDB to confirm that no issued user of schema {schema_name!r} is left. OpenBao cannot query it, and"
-        " the worker's log has the cause. Only if the server is gone for good, with the schemas of all tenants, the"
-        " platform team deletes the ControlPlane's MariaDB object"
+        f"MariaDB to confirm that no users issued for schema {schema_name!r} remain. OpenBao cannot query the server."
+        " See the worker log for the cause. The platform team should delete the ControlPlane's MariaDB object only if"
+        " the server is permanently gone, along with the schemas of all tenants"
     )
 
 
 def describe_held(schema_name: str) -> str:
     """Names a schema that cannot be dropped because a session is using it."""
     return (
-        f"schema {schema_name!r} to be dropped: a session holds it with an open transaction or a lock. Stop the program"
-        " that uses the schema, or have a database administrator end the session (SHOW PROCESSLIST, KILL). A prepared"
-        " XA transaction has no session: find it with XA RECOVER, and end it with XA ROLLBACK"
+        f"schema {schema_name!r} to be dropped: a session is blocking the drop with an open transaction or a lock."
+        " Stop the application that uses the schema, or have a database administrator close the session (SHOW"
+        " PROCESSLIST, KILL). A prepared XA transaction has no session: find it with XA RECOVER, and roll it back with"
+        " XA ROLLBACK"
     )
 
 
@@ -200,5 +204,5 @@ def describe_unready(server: Child) -> tuple[str, ...]:
         return ()
     return (
         f"MariaDB {server.metadata.namespace}/{server.metadata.name} to be Ready ({ready.reason}: {ready.message}),"
-        " because mariadb-operator releases a Database only while all replicas are healthy",
+        " because mariadb-operator finishes deleting a Database only while all replicas are healthy",
     )

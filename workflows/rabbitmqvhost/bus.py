@@ -29,11 +29,14 @@ def managed(plane: ControlPlane) -> Gate | None:
         lack = "has no message bus"
     else:
         reason = reasons.NOT_MANAGED
-        lack = "uses a foreign broker, whose administrator it does not know"
+        lack = "uses an external broker for which it has no admin credential"
     if plane.external:
-        remedy = "A plane with an external Keystone cannot have one. Ask the platform team which plane offers vhosts."
+        remedy = (
+            "A ControlPlane with an external Keystone cannot offer vhosts. Ask the platform team which ControlPlane"
+            " offers them."
+        )
     else:
-        remedy = "A vhost needs spec.infrastructure.messaging.clusterRef."
+        remedy = "Vhosts require spec.infrastructure.messaging.clusterRef."
     message = f"ControlPlane {plane.key} {lack}. {remedy}"
     return Gate(reason=reason, message=message, requeue_after=REFRESH_SECONDS)
 

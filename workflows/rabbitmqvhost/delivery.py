@@ -41,7 +41,7 @@ def no_address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Verdict:
     if endpoint := plane.spec.infrastructure.published_messaging_endpoint:
         message = f"{field} is {endpoint!r}, which is not HOST:PORT with a port from 1 to 65535 ([HOST]:PORT for IPv6)."
         return not_ready(backup.DELIVERY_READY, backup.DELIVERY_ERROR, message, REFRESH_SECONDS)
-    message = f"The order is on {order.location}, which does not reach {bus.address}. Set {field}."
+    message = f"The order is on {order.location}, which cannot reach {bus.address}. Set {field}."
     return not_ready(backup.DELIVERY_READY, reasons.NOT_PUBLISHED, message, REFRESH_SECONDS)
 
 
@@ -62,16 +62,16 @@ def check_certificate(delivered: Verdict, order: OrderRef, to: Address, bus: Bus
     """
     if tls and not bus.is_valid_for(to.host):
         message = (
-            f"The certificate of {bus} is not valid for {to.host!r}, so clients refuse it. Add that name to the"
-            f" certificate in Secret {bus.cluster.metadata.namespace}/{bus.certificate_secret}, which has"
+            f"The certificate of {bus} is not valid for {to.host!r}, so clients will reject it. Add that name to the"
+            f" certificate in Secret {bus.cluster.metadata.namespace}/{bus.certificate_secret}, which currently covers"
             f" {', '.join(bus.names)}."
         )
         return not_ready(backup.DELIVERY_READY, reasons.CERTIFICATE_MISMATCH, message, REFRESH_SECONDS)
     if not order.cluster:
         return delivered
-    note = " The published endpoint was not tried, because the worker may not reach it."
+    note = " The published endpoint was not tested, because it may be unreachable from the worker."
     if bus.has_tls and not tls:
-        note += f" It counts as an endpoint without TLS, because its port is not {TLS_PORT}."
+        note += f" It is treated as a non-TLS endpoint, because its port is not {TLS_PORT}."
     return delivered.model_copy(update={"message": delivered.message + note})
 
 

@@ -30,8 +30,8 @@ def decide(terms: UserTerms, status: CredentialStatus, seen: Seen, *, retains: b
     """Returns the condition, the status and the next writes. `retains` is True if the deletion policy is Retain."""
     if unserved := [kind for kind in KINDS if kind in seen.unserved]:
         message = (
-            f"The management cluster does not serve {unserved[0].kind} of {unserved[0].group}. Install the RabbitMQ"
-            " Messaging Topology Operator, 1.20 or newer."
+            f"The management cluster has no CRD for {unserved[0].kind} in API group {unserved[0].group}. Install the"
+            " RabbitMQ Messaging Topology Operator, 1.20 or newer."
         )
         return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NO_OPERATOR, message, REFRESH_SECONDS))
 
@@ -130,9 +130,10 @@ def _check_foreign_vhost(terms: UserTerms) -> Obstacle | None:
     name = terms.topology.vhost_name
     tags = quote(",".join([*sorted(answers.tags), TAG]))  # the option replaces all tags
     message = (
-        f"{terms.bus} has a vhost {name!r} that no order has made, and it is left alone. Order under another name, or"
-        f" let the broker's administrator hand it over: `rabbitmqctl update_vhost_metadata {name} --tags={tags}`. With"
-        " deletionPolicy Delete, deleting the order then deletes the vhost and its messages."
+        f"{terms.bus} already has a vhost {name!r} that was not created by an order, so it is left unchanged. Use a"
+        " different order name, or ask the RabbitMQ administrator to assign the vhost to this order: `rabbitmqctl"
+        f" update_vhost_metadata {name} --tags={tags}`. With deletionPolicy Delete, deleting the order then deletes"
+        " the vhost and its messages."
     )
     return Obstacle(reasons.COLLISION, message)
 
@@ -144,7 +145,9 @@ def _check_successor(users: Users, number: int, vhost: Obstacle | None) -> Obsta
     if vhost is not None:
         return replace(vhost, writes=())  # the user waits for the vhost, whose writes the caller already has
     if users.is_unusable(number):
-        return Obstacle(reasons.WAITING_FOR_USER, f"Generation {number} has lost its password, and is made again.")
+        return Obstacle(
+            reasons.WAITING_FOR_USER, f"Generation {number} is being recreated because its password is missing."
+        )
     if secret := _check_secret(users, number):
         return secret
 
@@ -167,7 +170,7 @@ def _check_secret(users: Users, number: int) -> Obstacle | None:
         return _obstacle_of(unwritable, reasons.WAITING_FOR_USER)
     if users.has_secret(number):
         return None
-    message = f"Generation {number} is about to be made."
+    message = f"Generation {number} is about to be created."
     if live is not None:  # it has no password, and is immutable
         return Obstacle(reasons.WAITING_FOR_USER, message, (write(Act.DELETE, secret),))
     return Obstacle(reasons.WAITING_FOR_USER, message, (write(Act.CREATE, secret, log=_describe_loss(users)),))
@@ -178,9 +181,9 @@ def _describe_loss(users: Users) -> str:
     if not users.live:
         return ""
     if users.ended(users.live):
-        return f"the User or Permission of generation {users.live} is lost; rotating"
+        return f"the User or Permission of generation {users.live} is missing; rotating"
     if not users.has_secret(users.live):
-        return f"the password of generation {users.live} is lost; rotating"
+        return f"the password of generation {users.live} is missing; rotating"
     return ""
 
 
@@ -190,7 +193,7 @@ def _check_live(users: Users, successor: Obstacle | None) -> Obstacle | None:
         return successor
     loss = users.ended(users.live)
     if not loss and not users.has_secret(users.live):
-        loss = "has lost its password"
+        loss = "is missing its password"
     if loss:
         cause = successor or Obstacle(reasons.WAITING_FOR_USER, "")
         return Obstacle(cause.reason, f"Generation {users.live} {loss}. {cause.message}".strip())
@@ -224,16 +227,16 @@ def _ready(users: Users, successor: Obstacle | None, removing: Removing, *, is_r
     """Returns the True condition. Its message names the live user, and all work that is still under way."""
     terms = users.terms
     now = users.seen.now
-    sentences = [f"User {users.id_of(users.live)!r} opens vhost {terms.topology.vhost_name!r} on {terms.bus}."]
+    sentences = [f"User {users.id_of(users.live)!r} can connect to vhost {terms.topology.vhost_name!r} on {terms.bus}."]
     if successor is not None:
-        sentences.append(f"Generation {users.wanted} is being made. {successor.message}")
+        sentences.append(f"Generation {users.wanted} is being created. {successor.message}")
     sentences += _describe_older_users(users)
 
     dates = [users.next_date, *(old.until for old in users.old_users.values())]
     lost_at = repair.lost_at(users.seen.of(terms.topology.vhost()))
     if lost_at is not None and now < lost_at + _LOSS_REPORTED:
         sentences.append(
-            f"The broker had lost the vhost. It was made again at {rfc3339(lost_at)}, without its messages."
+            f"The vhost was missing from the broker and was recreated at {rfc3339(lost_at)}, without its messages."
         )
         dates.append(lost_at + _LOSS_REPORTED)
     if removing.left:
@@ -257,16 +260,16 @@ def _describe_older_users(users: Users) -> list[str]:
         until = "the new password is delivered"
         if end is not None and users.in_grace:
             until = rfc3339(end)
-        cut_off = ", and is then cut off even if it is connected" if users.previous < users.declared else ""
-        sentences.append(f"User {users.id_of(users.previous)!r} works until {until}{cut_off}.")
+        cut_off = ", and will then be deleted even if it is still connected" if users.previous < users.declared else ""
+        sentences.append(f"User {users.id_of(users.previous)!r} stays valid until {until}{cut_off}.")
     if connected := _connected(users):
         sentences.append(
             f"Clients have not reloaded the Secret, so these users are kept: {', '.join(connected)}. Restart the"
-            f" clients, or set spec.passwordGeneration to {users.live} to cut them off."
+            f" clients, or set spec.passwordGeneration to {users.live} to disconnect them."
         )
     for number, old in sorted(users.old_users.items()):
         if old.keep and not users.was_connected(number):
-            sentences.append(f"User {users.id_of(number)!r} ends once two checks have found no connection.")
+            sentences.append(f"User {users.id_of(number)!r} will be deleted after two checks find no connections.")
     return sentences
 
 

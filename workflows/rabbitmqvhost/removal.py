@@ -63,7 +63,7 @@ def decide_users(topology: Topology, kept: Collection[int], answers: Answers, se
         if stray.deleting or state.ready:
             leaving.append(stray)
         else:  # the operator deletes a user only after it has declared it
-            left.append(f"{mention(reference_to(stray))} to be declared: {state.message}")
+            left.append(f"{mention(reference_to(stray))} to be reconciled: {state.message}")
 
     # A Permission and a password go last, when neither a User nor the broker has their user any more.
     in_use = {*kept, *users, *strays, *answers.permitted}
@@ -89,7 +89,9 @@ def describe_unclosed(bus: Bus) -> tuple[str, ...]:
     is no proof, because it can keep the entries of such a user's closed connections forever.
     """
     if bus.lacks_replica:
-        return (f"all replicas of {bus} to be ready, because an unreachable node keeps a deleted user's connections",)
+        return (
+            f"all replicas of {bus} to be ready, because an unreachable node keeps a deleted user's connections open",
+        )
     return ()
 
 
@@ -100,7 +102,7 @@ def decide_lost_vhost(topology: Topology, answers: Answers, seen: Seen) -> Remov
     """
     if not answers.permitted or seen.of(topology.vhost()) is not None or BROKER_VHOST in seen.unserved:
         return None
-    left = f"vhost {topology.vhost_name!r} to get its Vhost again"
+    left = f"the Vhost object for vhost {topology.vhost_name!r} to be recreated"
     return Removing(writes=(write(Act.CREATE, topology.new_vhost({})),), left=(left,), linger=True)
 
 
@@ -108,7 +110,7 @@ def _create_for_stray(topology: Topology, number: int, seen: Seen) -> list[Write
     """Creates the Secret, and then the User, whose deletion removes a stray from the broker."""
     for body in (topology.secret(number, STRAY), topology.user(number, STRAY)):
         if seen.of(body) is None:
-            return [write(Act.CREATE, body, log="removing a stray vhost user generation")]
+            return [write(Act.CREATE, body, log="removing an orphaned RabbitMQ user")]
     return []
 
 
@@ -137,18 +139,18 @@ def decide_vhost(topology: Topology, answers: Answers | None, seen: Seen, *, dro
     change = _spec_to_drop(live) if drop else _spec_to_retain(live, needs_tag=needs_tag)
     if change:
         update = patch(reference_to(live), {"spec": change})
-        return Removing(writes=(update,), left=("the vhost's policy to be written",))
+        return Removing(writes=(update,), left=("the vhost's deletion policy to be applied",))
 
     # The deletion waits until the operator has processed the child. Otherwise the policy would have no effect.
     state = decide_child(topology.vhost(), children.marks, seen)
     if in_broker and not live.deleting and not _may_delete(live, state, drop=drop, tagged=tagged):
-        return Removing(left=(f"{mention(topology.vhost())} to be declared: {state.message}",), linger=True)
+        return Removing(left=(f"{mention(topology.vhost())} to be reconciled: {state.message}",), linger=True)
 
     # The broker refuses to delete a protected vhost, and the operator does not report that.
     if drop and live.deleting and broker.protected:
         protected = (
-            f"vhost {topology.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the broker's"
-            " administrator to lift that, or set spec.deletionPolicy to Retain"
+            f"vhost {topology.vhost_name!r} to be deleted: it is protected_from_deletion. Ask the RabbitMQ"
+            " administrator to remove that protection, or set spec.deletionPolicy to Retain"
         )
         return Removing(left=(protected,))
 

@@ -50,13 +50,13 @@ def check_login(users: Users, number: int) -> Obstacle | None:
     name = topology.user_name(number)
     login = answers.logins.get(number)
     if login is None:
-        return Obstacle(reasons.WAITING_FOR_BROKER, f"The login of user {name!r} is about to be tried.")
+        return Obstacle(reasons.WAITING_FOR_BROKER, f"The password of user {name!r} has not been verified yet.")
 
     match login.state:
         case LoginState.OPEN if number in answers.narrowed:
             message = (
-                f"The permission of user {name!r} in vhost {topology.vhost_name!r} was narrowed in the broker, and is"
-                " being declared again."
+                f"The permissions of user {name!r} in vhost {topology.vhost_name!r} were reduced in the broker and are"
+                " being restored."
             )
             return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(topology.permission(number), users.seen))
         case LoginState.OPEN:
@@ -72,7 +72,7 @@ def check_login(users: Users, number: int) -> Obstacle | None:
         case LoginState.NO_PERMISSION:
             lost = topology.permission(number)
     message = (
-        f"User {name!r} cannot open vhost {topology.vhost_name!r}, and is being declared again. RabbitMQ:"
+        f"User {name!r} cannot connect to vhost {topology.vhost_name!r}, so its access is being restored. RabbitMQ:"
         f" {login.message}"
     )
     return Obstacle(reasons.LOGIN_REFUSED, message, _redeclare(lost, users.seen))
@@ -116,4 +116,4 @@ def _redeclare(body: Body, seen: Seen) -> tuple[Write, ...]:
     if live.kind == BROKER_VHOST:
         annotations[_LOST] = rfc3339(seen.now)
     change = {"metadata": {"annotations": annotations}}
-    return (patch(reference_to(live), change, log="the broker has lost it, so it is declared again"),)
+    return (patch(reference_to(live), change, log="missing or changed in the broker; restoring it"),)

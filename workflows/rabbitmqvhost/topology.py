@@ -164,12 +164,12 @@ def state_of(child: Child) -> ChildState:
     ready = find(child.status.conditions, "Ready")
     is_outdated = child.status.observed_generation != child.metadata.generation
     if ready is None or (ready.status == "True" and is_outdated):
-        message = f"The topology operator has not declared {named} yet."
+        message = f"The topology operator has not reconciled {named} yet."
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     if ready.status == "True":
         return ChildState(phase=Phase.READY, child=child)
     # The operator reports an outage and a refusal with the same reason, so its message has to tell them apart.
     phase = Phase.FAILED if _REFUSAL.search(ready.message) else Phase.WAITING
     return ChildState(
-        phase=phase, message=f"The topology operator cannot declare {named}: {ready.message}", child=child
+        phase=phase, message=f"The topology operator failed to reconcile {named}: {ready.message}", child=child
     )

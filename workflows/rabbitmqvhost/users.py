@@ -79,7 +79,7 @@ class Users(Overlap):
     def ended(self, number: int) -> str:
         permission = self.permissions.get(number)
         if super().ended(number) or permission is None or permission.deleting:
-            return "has lost its User or its Permission"
+            return "is missing its User or Permission object"
         return ""
 
     @property

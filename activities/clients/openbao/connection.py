@@ -44,18 +44,18 @@ _BOOTSTRAP = (
 )
 
 _NO_REVIEW = (
-    "Every login also fails while the API server does not review tokens for OpenBao, for example after its reviewer's"
-    " token has expired. Renew that with `c5c3-orders openbao setup-auth --kubernetes-host URL --kubernetes-ca FILE"
-    f" --reviewer-token-file FILE {LOGIN_OPTIONS}`. "
+    "Authentication also fails if OpenBao cannot verify tokens with the Kubernetes API server, for example because its"
+    " reviewer token has expired. Renew that token with `c5c3-orders openbao setup-auth --kubernetes-host URL"
+    f" --kubernetes-ca FILE --reviewer-token-file FILE {LOGIN_OPTIONS}`. "
 )
 _OLD_POLICY = (
-    "Policy c5c3-operator in OpenBao does not let the product check a schema's owner on the MariaDB: run"
-    f" `c5c3-orders openbao setup-policies {LOGIN_OPTIONS}` once more. "
+    "Policy c5c3-operator in OpenBao does not allow the operator to check schema ownership in MariaDB: rerun"
+    f" `c5c3-orders openbao setup-policies {LOGIN_OPTIONS}`. "
 )
 
 _STALE_STANDBY = (
-    "OpenBao does not find a role that was just written. Its standby nodes do that before version 2.7: upgrade it, or"
-    " set disable_standby_reads = true in its configuration. "
+    "OpenBao cannot find a role that was just written. Before version 2.7, standby nodes can return stale data:"
+    " upgrade OpenBao, or set disable_standby_reads = true in its configuration. "
 )
 
 _NO_BACKEND = "A proxy in front of OpenBao may have no backend, because OpenBao is sealed or down. "
@@ -63,12 +63,12 @@ _CLOSED = (
     "OpenBao may be sealed or down behind a proxy, or may have rejected a client certificate that has expired or is"
     " from another CA"
 )
-_CERTIFICATE_REJECTED = "the server rejects a client certificate that has expired or is from another CA"
+_CERTIFICATE_REJECTED = "the server rejected the client certificate, which has expired or is from another CA"
 _CERTIFICATE_ALERT = re.compile("ALERT_.*(CERTIFICATE|UNKNOWN_CA|DECRYPT_ERROR)")
 """Matches OpenSSL's names for the TLS alerts with which a server rejects a client certificate."""
 
 _NOT_ALLOWED = "not an allowed role"
-_OLD_ONBOARDING = f"This database was onboarded before there were orders: run {ONBOARDING} once more. "
+_OLD_ONBOARDING = f"This database was onboarded without support for orders: rerun {ONBOARDING}. "
 
 _OTHER_AUTHORITY = frozenset({2, 7, 18, 19, 20, 21})
 """OpenSSL's codes (X509_V_ERR_…) for a chain that does not end at a known authority, or is not signed by it. A wrong
@@ -85,7 +85,7 @@ class OpenBaoConnection:
 
     def __init__(self, bao: Bao, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:
         if not bao.server.startswith("https://"):
-            raise OpenBaoError(f"the store's OpenBao server {bao.server!r} is not https://", transient=False)
+            raise OpenBaoError(f"OpenBao URL {bao.server!r} in the secret store must use https://", transient=False)
         self._session = _Session()
         self._session.trust_env = False
         self._session.adapters.clear()
@@ -115,7 +115,7 @@ class OpenBaoConnection:
             raise OpenBaoError(f"{role}{_NO_REVIEW}{error}", error.status, transient=True) from None
         token = (answer.get("auth") or {}).get("client_token")
         if not isinstance(token, str) or not token:
-            raise OpenBaoError(f"OpenBao answered POST auth/{mount}/login without a token", transient=False)
+            raise OpenBaoError(f"OpenBao returned no token for POST auth/{mount}/login", transient=False)
         self._adapter.token = token
 
     def ask(
@@ -135,7 +135,7 @@ class OpenBaoConnection:
                 status, data = self._answer(method, path, body, seconds or self._default_seconds)
             except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
                 cause = _innermost(error)
-                text = f"OpenBao gave no answer to {method} {path}: {_describe_cause(cause)}"
+                text = f"OpenBao did not respond to {method} {path}: {_describe_cause(cause)}"
                 if _runs_statements(path) and isinstance(error, requests.ReadTimeout):
                     text = f"{database_errors.SILENT} {text}"
                 raise OpenBaoError(self._redacted(text), untrusted=_untrusted(cause)) from None
@@ -153,7 +153,7 @@ class OpenBaoConnection:
         hint = _NO_BACKEND if is_from_proxy else _hint(status, path, text)
         error_type = NoConnection if database_errors.NO_CONNECTION in text else OpenBaoError
         raise error_type(
-            f"{hint}OpenBao answered {status} to {method} {path}: {text}",
+            f"{hint}OpenBao returned {status} for {method} {path}: {text}",
             status,
             sql=database_errors.number_in(text),
             closed=_NOT_ALLOWED in text,
@@ -165,7 +165,7 @@ class OpenBaoConnection:
         for _ in range(2):
             left = min(seconds, self._until - time.monotonic())
             if left <= 0:
-                raise OpenBaoError(f"there was no time left to ask OpenBao for {method} {path}")
+                raise OpenBaoError(f"timed out before sending {method} {path} to OpenBao")
             until = time.monotonic() + left
             response = self._adapter.request(
                 method, f"/v1/{path}", json=body, stream=True, timeout=(min(left, _CONNECT_SECONDS), left)
@@ -190,7 +190,7 @@ class OpenBaoConnection:
                 self._until = max(self._until, time.monotonic() + _CONNECT_SECONDS)
                 self.ask("POST", "auth/token/revoke-self", {})
         except OpenBaoError as error:
-            _log.warning("the login could not be revoked: %s", error)
+            _log.warning("the OpenBao token could not be revoked: %s", error)
         finally:
             self._adapter.token = ""
             self._session.close()
@@ -309,10 +309,10 @@ def _body(response: requests.Response, until: float) -> bytes:
         data += chunk
         if len(data) > _BODY_LIMIT:
             response.close()
-            raise OSError("the answer is longer than 1 MiB")
+            raise OSError("the response is larger than 1 MiB")
         if time.monotonic() > until:
             response.close()
-            raise TimeoutError("the answer did not end in time")
+            raise TimeoutError("timed out reading the response")
     response.raw.release_conn()
     return data
 
@@ -330,7 +330,7 @@ def _error_text(data: bytes) -> str:
     errors = (_parsed(data) or {}).get("errors")
     if isinstance(errors, list) and errors:
         return "; ".join(" ".join(str(error).split()) for error in errors)
-    return data.decode(errors="replace").strip() or "(an empty answer)"
+    return data.decode(errors="replace").strip() or "(empty response)"
 
 
 def _innermost(error: BaseException) -> BaseException:

@@ -16,20 +16,20 @@ _SQL_ERROR = re.compile(r"\bError (\d+)(?: \([0-9A-Z]{5}\))?: ")
 
 # The first pattern that matches counts.
 _CAUSES = {
-    NO_CONNECTION: f"OpenBao has no connection to this server of the MariaDB: run {ONBOARDING}.",
-    READ_ONLY: "The MariaDB's Service leads to a read-only server, as during a switchover or a maintenance.",
+    NO_CONNECTION: f"OpenBao has no connection configured for this MariaDB server: run {ONBOARDING}.",
+    READ_ONLY: "The MariaDB Service points to a read-only server, as happens during a switchover or maintenance.",
     r"Error (1045|3159)\b": (
-        f"The MariaDB refuses OpenBao's login. After a change of its root password or TLS, repeat {ONBOARDING}."
+        f"MariaDB denied access to OpenBao. If its root password or TLS settings changed, rerun {ONBOARDING}."
     ),
-    "x509: ": f"The MariaDB's certificate is not accepted by OpenBao. After a renewal of its CA, repeat {ONBOARDING}.",
-    "server does not support TLS": "The MariaDB offers no TLS, which spec.infrastructure.database.tls demands.",
-    _SQL_ERROR.pattern: "The MariaDB has returned an error to OpenBao.",
+    "x509: ": f"MariaDB's certificate was rejected by OpenBao. If its CA was renewed, rerun {ONBOARDING}.",
+    "server does not support TLS": "MariaDB does not offer TLS, but spec.infrastructure.database.tls requires it.",
+    _SQL_ERROR.pattern: "MariaDB returned an error to OpenBao.",
     r"(dial|read|write) tcp|(invalid|bad) connection|unexpected EOF": (
-        "The MariaDB cannot be reached by OpenBao, or drops its connections."
+        "MariaDB is unreachable from OpenBao, or is dropping its connections."
     ),
 }
 
-SILENT = "The MariaDB probably does not answer OpenBao, which has answered the request before."
+SILENT = "MariaDB is probably not responding to OpenBao, since OpenBao responded to the previous request."
 """The cause if a request that runs statements has timed out."""
 
 

@@ -49,7 +49,9 @@ class OpenBao:
         seconds  a shorter time limit for each request
         """
         limit = min(seconds or self._seconds, self._seconds)
-        busy = OpenBaoError(f"OpenBao gave no answer in time, and other orders already wait for it ({bao.server})")
+        busy = OpenBaoError(
+            f"OpenBao did not respond in time, and other orders are already waiting for it ({bao.server})"
+        )
         async with slots.using(bao.server, busy):
             opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until, limit))
             try:
@@ -72,7 +74,10 @@ class OpenBao:
             cause = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else error
             text = f"the ServiceAccount token {self._token_file} {cause}"
             if isinstance(error, FileNotFoundError):
-                text += ". Outside a pod, set C5C3_SERVICE_ACCOUNT_TOKEN_FILE to a token of the product's account"
+                text += (
+                    ". Outside a pod, set C5C3_SERVICE_ACCOUNT_TOKEN_FILE to a file that contains a token for the"
+                    " operator's ServiceAccount"
+                )
             raise OpenBaoError(text, transient=False) from None
         connection = OpenBaoConnection(bao, tls(pair), jwt, seconds, until)
         try:

@@ -31,7 +31,7 @@ async def stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str
     if provider and "vault" not in provider:
         name = f"{namespace}/{ref['name']}" if kind is SECRET_STORE else ref["name"]
         raise OtherProvider(
-            f"{ref['kind']} {name} has spec.provider.{min(provider)}, but databases take OpenBao's address from"
+            f"{ref['kind']} {name} has spec.provider.{min(provider)}, but database orders read OpenBao's address from"
             " spec.provider.vault: set spec.secretStoreRef of the ControlPlane to a store with that provider",
             transient=False,
         )

@@ -113,4 +113,4 @@ async def _record_loss(ctx: DatabaseContext, guard: WriteGuard) -> None:
     change = {"metadata": {"annotations": {manifests.SCHEMA_LOST: loss}}}
     await ctx.management.patch(LEASE, ctx.plane.namespace, manifests.claim(ctx.order), change)
     ctx.forget_reads()
-    _log.warning("a dropped schema is created again, without its data", extra={**ctx.log, "schema": ctx.schema_name})
+    _log.warning("recreating a dropped schema without its data", extra={**ctx.log, "schema": ctx.schema_name})

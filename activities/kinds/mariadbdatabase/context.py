@@ -157,7 +157,9 @@ async def naming_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
             if ctx.plane.has_default_store:
                 advice += f" with `c5c3-orders openbao setup-eso-tenant {namespace} {STORE_OPTIONS}`"
             fault = await store_fault(ctx, namespace)
-            error.args = (f"{fault} It has OpenBao's address: {advice}. The default address has failed: {error}",)
+            error.args = (
+                f"{fault} That store provides OpenBao's address, so {advice}. The default address failed: {error}",
+            )
         raise
 
 
@@ -186,7 +188,7 @@ async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
         return
     await guard.check()
     await ctx.management.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
-    _log.warning("the client certificate for OpenBao is from a former authority, reissuing it", extra=ctx.log)
+    _log.warning("the client certificate for OpenBao was issued by a previous CA; reissuing it", extra=ctx.log)
 
 
 async def keystone_cluster(ctx: DatabaseContext) -> Cluster:
@@ -264,6 +266,7 @@ def open_session(ctx: DatabaseContext, bao: Bao, client: dict[str, bytes]) -> Ab
 def cluster_unavailable(condition: str, plane: ControlPlane, error: Exception) -> Decision:
     """Reports on this condition that the cluster with Keystone and the MariaDB is not registered or not usable."""
     message = (
-        f"Cluster {plane.keystone_cluster!r}, where Keystone of ControlPlane {plane.key} is, cannot be used: {error}."
+        f"Cluster {plane.keystone_cluster!r}, which runs Keystone for ControlPlane {plane.key}, cannot be used:"
+        f" {error}."
     )
     return Decision(verdict=not_ready(condition, reasons.CLUSTER_UNAVAILABLE, message, WAIT_SECONDS))

@@ -82,7 +82,7 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
 
 def _without_openbao(namespace: str, record: unrevoked.Unrevoked | None, *, has_children: bool) -> Progress:
     """Reports on the order's users while the plane has no login for OpenBao."""
-    cause = f"OpenBao cannot be reached without the plane's secret store and Secret {namespace}/{CLIENT}."
+    cause = f"OpenBao cannot be reached without the ControlPlane's secret store and Secret {namespace}/{CLIENT}."
     if has_children:
         return pending(_WHAT, cause)
     if record is None:

@@ -293,8 +293,8 @@ async def _write_role(ctx: DatabaseContext, session: Session, stored: Role | Non
         await session.write_role(order.role_name, order.role)
         written = await session.read_role(order.role_name)
         if written is None or not users.same_role(written, order.role):
-            text = f"OpenBao stores database role {order.role_name} otherwise than it was written"
-            raise OpenBaoError(f"{text}: remove what changes it there", transient=False)
+            text = f"OpenBao database role {order.role_name} differs from what was just written"
+            raise OpenBaoError(f"{text}: stop whatever is modifying it in OpenBao", transient=False)
     _log.info("role written", extra={**ctx.log, "role": order.role_name, "repaired": stored is not None})
     return None
 
@@ -318,7 +318,7 @@ async def _revoke_all(ctx: DatabaseContext, session: Session) -> str:
     if end is End.LOGINS_LEFT:
         await ctx.discard_journal()  # the next attempt has to check again
         remedy = users.describe_lock(own.schema, own.delivered)
-        text = f"an SQL user still has access, because OpenBao has no lease for it. {remedy}"
+        text = f"a database user still has access, because OpenBao has no lease for it. {remedy}"
         raise OpenBaoError(text, transient=False)
     remark = await confirm_servers(session, own, servers, end)
     _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.role_name})
@@ -330,4 +330,4 @@ def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None
     if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
         owner = provision.taken_by(ctx.order, seen) or "the server"
         details = {**ctx.log, "takenBy": owner, "schema": ctx.order.schema_name}
-        _log.info("the database an order names is taken on the shared MariaDB", extra=details)
+        _log.info("the requested schema name is taken on the shared MariaDB", extra=details)

@@ -91,7 +91,7 @@ async def drop_schema(ctx: DatabaseContext, bao: Bao | None, leaving: LeavingSch
     if server is None or server["metadata"].get("deletionTimestamp"):
         return Fate.RELEASED  # the schema goes with its server
     if bao is None:
-        _log.warning("a schema is kept because its owner cannot be checked without OpenBao", extra=_details(ctx))
+        _log.warning("schema not dropped because its owner cannot be checked without OpenBao", extra=_details(ctx))
         return Fate.KEPT
     client = await read_client(ctx)
     async with open_session(ctx, bao, client) as session:
@@ -128,9 +128,9 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
     if dropped:
         _log.info("schema dropped", extra=_details(ctx))
     elif leaving.had_database:
-        _log.warning("a schema keeps its data because it has lost the order's mark", extra=_details(ctx))
+        _log.warning("schema not dropped because its ownership comment is missing", extra=_details(ctx))
     else:
-        _log.info("a schema is left alone because it is not the order's", extra=_details(ctx))
+        _log.info("schema not dropped because it is not owned by this order", extra=_details(ctx))
     return Fate.RELEASED
 
 

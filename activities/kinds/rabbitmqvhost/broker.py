@@ -83,12 +83,12 @@ class Broker:
             return Answers(error=self._unverified(f"the management API of {self.bus}", error))
         except rabbitmq.DemandsCertificate:
             return Answers(
-                error=f"The management API of {self.bus} demands a client certificate, which is not supported. Set"
-                " management.ssl.fail_if_no_peer_cert = false in its additionalConfig, or name another address in the"
-                f" annotation {MANAGEMENT_URL}."
+                error=f"The management API of {self.bus} requires a client certificate, which is not supported. Set"
+                " management.ssl.fail_if_no_peer_cert = false in its additionalConfig, or set a different address"
+                f" in the annotation {MANAGEMENT_URL}."
             )
         except rabbitmq.NoAnswer as error:
-            return Answers(error=f"The management API of {self.bus} does not answer: {error}.")
+            return Answers(error=f"Cannot query the management API of {self.bus}: {error}.")
 
     async def logins(
         self, ctx: StepContext, topology: Topology, numbers: Collection[int], *, tls: bool
@@ -121,10 +121,12 @@ class Broker:
         except rabbitmq.TakesNoPassword:
             return LoginResult(
                 LoginState.UNSUPPORTED,
-                f"{self.bus} accepts no password. {_ONLY_PASSWORD} Add PLAIN to auth_mechanisms.",
+                f"{self.bus} does not accept password authentication. {_ONLY_PASSWORD} Add PLAIN to auth_mechanisms.",
             )
         except rabbitmq.NoAnswer as error:
-            return LoginResult(LoginState.UNKNOWN, f"{self.bus} does not answer a login at {to}: {error}")
+            return LoginResult(
+                LoginState.UNKNOWN, f"{self.bus} did not respond to an authentication attempt at {to}: {error}"
+            )
         except rabbitmq.Refused as error:
             return LoginResult(_classify(error), str(error))
         return LoginResult(LoginState.OPEN)
@@ -132,17 +134,20 @@ class Broker:
     def _demands_certificate(self) -> str:
         remedy = "Set ssl_options.fail_if_no_peer_cert = false in its additionalConfig"
         if not self.bus.tls_only:
-            remedy += ", or publish the port without TLS"
-        return f"{self.bus} demands a client certificate. {_ONLY_PASSWORD} {remedy}."
+            remedy += ", or publish the non-TLS port"
+        return f"{self.bus} requires a client certificate. {_ONLY_PASSWORD} {remedy}."
 
     def _unverified(self, server: str, error: rabbitmq.Unverified) -> str:
         if self.missing_secret:
             remedy = self.missing_secret
         elif self.bus.certificate_secret:
             secret = f"Secret {self.bus.cluster.metadata.namespace}/{self.bus.certificate_secret}"
-            remedy = f"{CA} of {secret} has to hold its CA. After a renewal, the broker needs a moment to load it."
+            remedy = (
+                f"{CA} of {secret} must contain the issuing CA. After a renewal, the broker needs a moment to load the"
+                " new certificate."
+            )
         else:
-            remedy = f"Put its CA into {CA} of a Secret, and name that in spec.tls.caSecretName."
+            remedy = f"Store the issuing CA as {CA} in a Secret, and reference it in spec.tls.caSecretName."
         return f"The certificate of {server} cannot be verified: {error}. {remedy}"
 
 
@@ -211,7 +216,10 @@ async def _with_foreign_users(
     checked = set(topology.children.generations(BROKER_USER, USER, seen))
     while (number := wanted(answers)) not in checked:
         if len(checked) > _MOST_SKIPPED + len(seen.children):
-            raise rabbitmq.NoAnswer(f"it has too many foreign users like {topology.user_name(number)!r}")
+            raise rabbitmq.NoAnswer(
+                f"too many user names, such as {topology.user_name(number)!r}, are taken by users not owned by this"
+                " order"
+            )
         checked.add(number)
         if await api.get("users", topology.user_name(number), columns="name") is not None:
             answers = replace(answers, others=answers.others | {number})
@@ -227,13 +235,13 @@ async def find(management: Cluster, namespace: str, name: str) -> Broker:
     live = child_of(RABBITMQ_CLUSTER, raw)
     if cluster.admin_is_in_vault(live.spec):
         message = (
-            f"{named} has its default user in Vault (spec.secretBackend.vault.defaultUserPath), which is not supported."
-            " Copy the user into a Secret, and name that in spec.secretBackend.externalSecret instead."
+            f"{named} has its default user in Vault (spec.secretBackend.vault.defaultUserPath), which is not"
+            " supported. Copy the user into a Secret, and reference it in spec.secretBackend.externalSecret instead."
         )
         raise NoBroker(message, reason=reasons.NOT_SUPPORTED)
     admin_name = cluster.admin_secret(raw.get("status") or {})
     if not admin_name:
-        raise NoBroker(f"{named} names no Secret in status.binding yet.")
+        raise NoBroker(f"{named} does not report a Secret in status.binding yet.")
 
     own_name, clients_name = cluster.tls_secrets(live.spec)
     secret_names = {admin_name, own_name, clients_name} - {""}

@@ -64,8 +64,8 @@ async def remove_vhost(ctx: StepContext) -> Removing:
     removing = await _remove(ctx, decide)
     if drop and stays and not removing.held and ctx.guard is not None:
         text = (
-            "vhost %r stays in the broker with its messages, because nothing shows that this order has used it. If it"
-            " is not needed: rabbitmqctl delete_vhost %s"
+            "vhost %r and its messages were kept in the broker, because there is no evidence that this order used it."
+            " If it is not needed, run: rabbitmqctl delete_vhost %s"
         )
         _log.warning(text, stays, stays, extra=ctx.log)
     return removing
@@ -128,7 +128,7 @@ async def _remove(ctx: StepContext, decide: _Decide, *, needs_all_replicas: bool
 async def _remove_unchecked(ctx: StepContext, projection: Projection, topology: Topology, decide: _Decide) -> Removing:
     names = _child_names(projection.seen)
     if names and ctx.guard is not None:
-        text = "the plane or its broker is gone, so the removal from the broker is not checked: %s"
+        text = "the ControlPlane or its broker no longer exists, so removal from the broker is not verified for: %s"
         _log.warning(text, ", ".join(names), extra=ctx.log)
     return await projection.drive(partial(decide, topology, None))
 
@@ -148,5 +148,5 @@ def _child_names(seen: Seen) -> list[str]:
 
 
 def _waiting(cause: str) -> Removing:
-    message = f"{cause} The deletion waits, because users and vhost would stay in the broker."
+    message = f"{cause} Deletion is blocked, because the users and the vhost would otherwise remain in the broker."
     return Removing(held=(not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_BROKER, message),))

@@ -69,7 +69,7 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     number = users.generation or 0
     password = await read_value(ctx, ctx.children, f"{PASSWORD}{number}", "password")
     if not password:
-        message = f"The password of generation {number} is lost; the next generation is delivered."
+        message = f"The password of generation {number} is missing. The next generation will be delivered instead."
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_PASSWORD, message, REFRESH_SECONDS))
 
     values = delivery.values(to, topology.vhost_name, topology.user_name(number), password, tls=tls)
@@ -138,5 +138,5 @@ async def _move_to_new_broker(ctx: StepContext, projection: Projection, cause: s
     """Deletes the children of a RabbitmqCluster that is gone, so that they are made again for the plane's new one."""
     declared = (PERMISSIONS, USERS, VHOSTS)
     removing = await projection.drive(lambda seen: decide_removal(declared, ctx.marks, ctx.plane, seen))
-    message = f"{cause} The vhost is made again on {bus.cluster_name(ctx.plane)}, without its messages."
+    message = f"{cause} The vhost will be recreated on {bus.cluster_name(ctx.plane)}, without its messages."
     return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_VHOST, message), writes=removing.writes)

@@ -76,7 +76,7 @@ def suppress_if_plane_is_gone(ctx: DatabaseContext, consequence: str) -> Iterato
     except OpenBaoError as error:
         if not ctx.plane_is_gone:
             raise
-        log.error("the ControlPlane is gone, and %s: %s", consequence, error, extra=ctx.log)
+        log.error("the ControlPlane no longer exists, and %s: %s", consequence, error, extra=ctx.log)
 
 
 def must_hurry(ctx: DatabaseContext, guard: WriteGuard) -> bool:

@@ -93,7 +93,10 @@ async def _remove_schema(
     bao  None if the order's users could not be revoked
     """
     if not is_confirmed and leaving.fate is not Fate.KEPT:
-        text = "the name %r stays claimed, because connections may be left. To release it, order and delete it again"
+        text = (
+            "schema name %r stays claimed, because connections may still be open. To release it, recreate the order"
+            " and delete it again"
+        )
         log.warning(text, ctx.schema_name, extra=ctx.log)
     if ctx.plane_is_gone and ctx.journal is not None:
         await ctx.journal.record(MARIADB_NAME, leaving.mariadb)
@@ -142,7 +145,7 @@ async def _drop(
         fate = Fate[await (ctx.once(leaving.fate.name, drop) if bao else drop())]
     except OpenBaoError as error:
         if ctx.plane_is_gone:
-            log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=ctx.log)
+            log.error("the ControlPlane no longer exists, and the schema was kept: %s", error, extra=ctx.log)
             fate = Fate.KEPT
         elif error.sql == schema.HELD:
             return (removal.describe_held(ctx.schema_name),)
