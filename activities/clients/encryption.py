@@ -50,8 +50,8 @@ class Keyless(PayloadCodec):
         for payload in payloads:
             if _is_encrypted(payload):
                 raise CannotOpen(
-                    "Temporal's answer is encrypted: run this in the worker's pod, or set C5C3_PAYLOAD_KEYS_DIR to a"
-                    " folder with the keys (what was asked for may have been done all the same)"
+                    "Temporal's response is encrypted: run this command in the worker's pod, or set"
+                    " C5C3_PAYLOAD_KEYS_DIR to a directory with the keys (the request may still have succeeded)"
                 )
         return list(payloads)
 
@@ -88,7 +88,8 @@ class Sealed(PayloadCodec):
             self._keys = {**self._keys, **await self._reload()}
         if (key := self._keys.get(key_id)) is None:
             raise CannotOpen(
-                f"a payload is encrypted with key {key_id!r}, and {self._folder} has no file of that name: put it back"
+                f"a payload is encrypted with key {key_id!r}, but {self._folder} has no file with that name: restore"
+                " the key file"
             )
         nonce = payload.data[:_NONCE_BYTES]
         sealed = payload.data[_NONCE_BYTES:]
@@ -96,7 +97,8 @@ class Sealed(PayloadCodec):
             return Payload.FromString(AESGCM(key).decrypt(nonce, sealed, name))
         except InvalidTag:
             raise CannotOpen(
-                f"a payload is not encrypted with what is in {self._folder / key_id} now: put the former key back"
+                f"a payload cannot be decrypted with the current key in {self._folder / key_id}: restore the previous"
+                " key"
             ) from None
 
     async def _reload(self) -> Mapping[str, bytes]:
@@ -121,7 +123,9 @@ def read_keys(folder: Path) -> Mapping[str, bytes]:
     except OSError as error:
         raise BadKeys(f"{error.filename} cannot be read ({error.strerror}): mount the Secret with the keys") from None
     if not keys:
-        raise BadKeys(f"{folder} has no key: put one into it, as by `openssl rand -base64 32 > {folder / 'key-1'}`")
+        raise BadKeys(
+            f"{folder} has no key: create one, for example with `openssl rand -base64 32 > {folder / 'key-1'}`"
+        )
     return keys
 
 
@@ -146,7 +150,7 @@ def _key(file: Path) -> bytes:
     key = next((form for form in forms if len(form) == _KEY_BYTES), None)
     if key is None or file.name == NONE:
         raise BadKeys(
-            f"{file} is no key: a key is 32 bytes, raw or in base64, in a file that is not called `{NONE}`; make one by"
-            " `openssl rand -base64 32`"
+            f"{file} is not a valid key: a key is 32 bytes, raw or in base64, in a file that is not named `{NONE}`;"
+            " generate one with `openssl rand -base64 32`"
         )
     return key

@@ -33,7 +33,7 @@ class ClusterError(Failure):
     """
 
     def __init__(self, context: str, status: int, reason: str, message: str) -> None:
-        super().__init__(f"{context}: {status or 'no answer'} {reason}" + (f": {message}" if message else ""))
+        super().__init__(f"{context}: {status or 'no response'} {reason}" + (f": {message}" if message else ""))
         self.status = status
         self.reason = reason
 

@@ -36,7 +36,7 @@ def parse(name: str, value: str, schemes: tuple[str, ...] = ("http", "https")) -
             return url
     shown = re.sub(r"^(\w+://)?.*@", r"\1…@", value, flags=re.DOTALL)
     forms = " or ".join(f"{scheme}://HOST:PORT" for scheme in schemes)
-    raise BadProxy(f"{name} {shown!r} is not a supported proxy: write {forms}")
+    raise BadProxy(f"{name} {shown!r} is not a supported proxy: use {forms}")
 
 
 def _variable(name: str) -> tuple[str, str]:

@@ -86,7 +86,7 @@ def _refusal_of_tls(error: BaseException) -> NoAnswer | None:
         if isinstance(cause, ssl.SSLCertVerificationError) and hasattr(cause, "verify_message"):
             return Unverified(cause.verify_message.rstrip("."))
         if isinstance(cause, ssl.SSLError) and getattr(cause, "reason", "") == "TLSV13_ALERT_CERTIFICATE_REQUIRED":
-            return DemandsCertificate("it demands a client certificate")
+            return DemandsCertificate("it requires a client certificate")
         cause = cause.__cause__
     return None
 
@@ -147,7 +147,7 @@ class Management:
                 timeout=aiohttp.ClientTimeout(total=seconds, sock_connect=SECONDS),
             ) as response:
                 if response.status not in (200, 404):
-                    raise NoAnswer(f"it answers with {response.status}")
+                    raise NoAnswer(f"it returned HTTP {response.status}")
                 document = await response.json()
         except (aiohttp.ClientError, OSError, ValueError) as error:
             raise _refusal_of_tls(error) or NoAnswer(getattr(error, "strerror", "") or type(error).__name__) from None
@@ -155,7 +155,7 @@ class Management:
             return document
         # A proxy, or a wrong path, answers 404 too.
         if not isinstance(document, dict) or document.get("error") not in ("Object Not Found", "not_found"):
-            raise NoAnswer("it answers with a 404 that is not RabbitMQ's")
+            raise NoAnswer("it returned a 404 that is not from RabbitMQ")
         return None
 
     async def cluster_id(self) -> str:
@@ -184,7 +184,7 @@ class Management:
         rows = await self.get(path, columns=",".join(columns + optional), seconds=_LIST_SECONDS)
         if isinstance(rows, list) and all(isinstance(row, dict) and row.keys() >= set(columns) for row in rows):
             return rows
-        raise NoAnswer("its answer is not RabbitMQ's")
+        raise NoAnswer("the response is not from RabbitMQ")
 
     async def has_alarm(self) -> bool:
         """True if a node is short of memory or disk space, so that the broker blocks publishers. Raises NoAnswer."""
@@ -194,13 +194,13 @@ class Management:
                 url, ssl=self._tls, server_hostname=self._server_name, allow_redirects=False
             ) as response:
                 if response.status not in (200, 503):
-                    raise NoAnswer(f"it answers with {response.status}")
+                    raise NoAnswer(f"it returned HTTP {response.status}")
                 document = await response.json()
         except (aiohttp.ClientError, OSError, ValueError) as error:
             raise _refusal_of_tls(error) or NoAnswer(getattr(error, "strerror", "") or type(error).__name__) from None
         # A proxy may answer 503 too.
         if not isinstance(document, dict) or document.get("status") not in ("ok", "failed"):
-            raise NoAnswer("its answer is not RabbitMQ's")
+            raise NoAnswer("the response is not from RabbitMQ")
         return bool(document["status"] == "failed")
 
 

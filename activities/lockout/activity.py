@@ -66,7 +66,7 @@ class Enforcer:
             except (Failure, BadKubeconfig, Unregistered) as error:
                 report = report.model_copy(update={"trouble": shortened(str(error))})
             except Exception as error:  # its text may quote a Secret, and the command must not wait without a reason
-                _log.error("a lockout's pass failed at\n%s", "".join(traceback.format_tb(error.__traceback__)))
+                _log.error("lockout reconciliation failed at\n%s", "".join(traceback.format_tb(error.__traceback__)))
                 trouble = f"unexpected {type(error).__name__}; see the worker's log"
                 report = report.model_copy(update={"trouble": trouble})
             if report != lockout.report:
@@ -127,7 +127,7 @@ class Enforcer:
         except Unregistered:
             return Tenant()  # no order is served under this name
         except TimeoutError:
-            return Tenant(unread=f"cluster {lockout.cluster} does not respond")
+            return Tenant(unread=f"cluster {lockout.cluster} did not respond")
         except (ClusterError, BadKubeconfig) as error:
             return Tenant(unread=str(error))
         except (KeyError, TypeError, ValueError, AttributeError):  # the tenant may control that server
@@ -170,7 +170,7 @@ async def _orders_of(
 
 
 def _log_progress(lockout: Lockout, report: Report) -> None:
-    subject = f"lockout of namespace {lockout.namespace} from the planes in {lockout.plane_namespace}"
+    subject = f"lockout of namespace {lockout.namespace} from the ControlPlanes in {lockout.plane_namespace}"
     if report.trouble:
         _log.warning("%s: %s", subject, report.trouble, extra={"cluster": lockout.cluster})
     elif lockout.report is None or report.phase is not lockout.phase:

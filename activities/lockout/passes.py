@@ -82,9 +82,9 @@ class Passes:
         try:
             progress = await self._runner.functions[cutoff](self._context(order, lockout, planes), lockout)
         except (Conflict, StepExpired):
-            return [Access(order=named, what=cutoff.purpose, message="It goes on with the next pass.")]
+            return [Access(order=named, what=cutoff.purpose, message="This step will be retried.")]
         except (ClusterError, OpenBaoError, ChangedBack, ApplicationError) as error:
-            _log.warning("a lockout cannot go on: %s", error, extra={"order": order.workflow_id})
+            _log.warning("lockout step failed: %s", error, extra={"order": order.workflow_id})
             return [Access(order=named, what=cutoff.purpose, message=str(error))]
         return [access.model_copy(update={"order": named}) for access in progress.accesses]
 
@@ -147,5 +147,5 @@ class _LockoutGuard(WriteGuard):
             raise Moved(f"the request on Lease {self._ref.key} has changed")
         if current.phase in (LockoutPhase.RESTORING, LockoutPhase.RESTORED):
             raise Moved(
-                f"another pass has finished the undo on Lease {self._ref.key}"
+                f"another attempt has finished the undo on Lease {self._ref.key}"
             )  # the orders have new credentials

@@ -144,9 +144,9 @@ class ClusterNames:
         match = await self._match(own, other, ref, uid)
         if match is Match.UNKNOWN:
             raise AnotherName(
-                f"{holder.workflow_id} claims what this order's status reports, and cluster {holder.cluster} does not"
-                f" answer, so nothing is written: if {ref.cluster} is the same cluster under another name, delete the"
-                f" Secret that registers {holder.cluster}."
+                f"{holder.workflow_id} has claimed the resource in this order's status, and cluster {holder.cluster} is"
+                f" unreachable, so the operator makes no changes. If {ref.cluster} is the same cluster under another"
+                f" name, delete the Secret that registers {holder.cluster}."
             )
         return match is not Match.DIFFERENT
 

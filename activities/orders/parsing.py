@@ -30,7 +30,7 @@ def parse_order(raw: Object, finalizer: str, check_every: float) -> OrderSeen:
         resource_version=meta["resourceVersion"],
         plane_key="/".join(plane_of(raw)),
         finalized=finalizer in (meta.get("finalizers") or []),
-        paused=f"The annotation {PAUSED} on this order stops every write for it." if paused else "",
+        paused=f"Reconciliation is paused by the annotation {PAUSED} on this order." if paused else "",
         deleted=meta.get("deletionTimestamp"),
         inherited=Inherited.of(meta),
         refresh=_annotation(raw, REFRESH),
@@ -74,5 +74,5 @@ def with_plane_pause(admitted: Admitted) -> Admitted:
     """Marks the order as paused if its plane is."""
     if admitted.plane is None or not admitted.plane.paused or admitted.order.paused:
         return admitted
-    paused = f"The annotation {PAUSED} on ControlPlane {admitted.plane.key} stops every write for this order."
+    paused = f"Reconciliation is paused by the annotation {PAUSED} on ControlPlane {admitted.plane.key}."
     return admitted.model_copy(update={"order": admitted.order.model_copy(update={"paused": paused})})

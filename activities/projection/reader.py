@@ -113,4 +113,4 @@ class Reader:
             if kind not in self._may_lack:
                 raise
             self.cache.unserved.add(kind)
-            _log.debug("unserved kind treated as empty: %s", error)
+            _log.debug("kind is not installed, treating it as empty: %s", error)

@@ -86,7 +86,7 @@ class Writer:
                     self._log("child changed", write)
                 case Act.WAKE if live is not None:
                     await self._patch(write, live, exact=False)
-                    self._log("controller woken", write)
+                    self._log("controller retry triggered", write)
                 case Act.DETACH if live is not None:
                     await self._patch(write, live, exact=True)
         if write.log:
@@ -158,15 +158,15 @@ class Writer:
         except ClusterError as error:
             if not error.transient and error.status != 404:
                 raise ApplicationError(str(error), type=TRANSPORT_RETRY_FAILED, non_retryable=True) from None
-            _log.info("a latched transport error is cleared later: %s", error, extra=self._extra(write))
+            _log.info("could not clear K-ORC's transport error, retrying later: %s", error, extra=self._extra(write))
             await self._reader.get(write.key)
             return
-        self._log("latched transport error cleared", write)
+        self._log("K-ORC transport error cleared", write)
         stamp = {"metadata": {"uid": live.metadata.uid, "annotations": meta["annotations"]}}
         try:
             patched = await cluster.patch(*write.key, stamp)
         except ClusterError as error:
-            _log.info("the clearing could not be stamped: %s", error, extra=self._extra(write))
+            _log.info("could not annotate the child after clearing its error: %s", error, extra=self._extra(write))
         self._reader.written(write.key, patched)
 
     async def _patch(self, write: Write, live: Child, *, exact: bool) -> None:

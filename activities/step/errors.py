@@ -50,7 +50,11 @@ def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
     except ClusterError as error:
         if another_attempt(error):
             raise
-        _log.error("the ControlPlane is gone, and some of the order's objects may be left: %s", error, extra=log)
+        _log.error(
+            "the ControlPlane no longer exists, and some of the order's objects may be left behind: %s",
+            error,
+            extra=log,
+        )
 
 
 @contextmanager

@@ -24,7 +24,7 @@ _seconds = _meter.create_histogram(
 )
 _errors = _meter.create_counter(
     "c5c3_operator_reconcile_errors_total",
-    description="Errors of a reconciliation step. Refusals and waits are not errors.",
+    description="Errors of a reconciliation step. Rejected and waiting orders are not counted.",
 )
 
 

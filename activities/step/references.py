@@ -118,9 +118,9 @@ def _held_by(ctx: StepContext, reference: Reference, holders: Sequence[Meta]) ->
     if live:
         advice = " ".join(filter(None, ("Delete them first.", reference.why, _UNDO)))
     else:
-        advice = "They are being deleted already, and this order follows them."
+        advice = "They are already being deleted, and this order will be deleted after them."
     message = (
-        f"Deletion waits: {reference.source.kind}s in namespace {ctx.inputs.ref.namespace} name this order as their"
+        f"Deletion waits: {reference.source.kind}s in namespace {ctx.inputs.ref.namespace} refer to this order as their"
         f" {reference.noun}: {', '.join(map(repr, names))}. {advice}"
     )
     return not_ready(ctx.kind.condition_types[0], reference.hold, message, FROZEN_SECONDS)

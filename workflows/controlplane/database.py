@@ -48,7 +48,7 @@ def set_by_hand(before: Condition | None) -> Verdict | None:
 def without_check(plane: ControlPlane, before: Condition | None) -> Verdict | None:
     """Returns the verdict of a plane that has no database or has passed the check. None if the check is due."""
     if not plane.issues_credentials:
-        message = "The plane issues no database credentials, so there is nothing to onboard."
+        message = "The ControlPlane does not issue database credentials, so no onboarding is needed."
         return Verdict(type=_TYPE, status=True, reason=reasons.NO_DATABASE, message=message)
     if before is not None and before.reason == reasons.ONBOARDED:
         return onboarded(plane)
@@ -67,7 +67,7 @@ def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
     if plane.has_default_store:
         command = f"c5c3-orders openbao setup-eso-tenant {plane.namespace} {STORE_OPTIONS}"
         remedy = f"Set {settings.OPENBAO_URL}, or run `{command}`."
-    message = f"{ref['kind']} {ref['name']}, which has OpenBao's address, does not exist. {remedy} {unwritten}"
+    message = f"{ref['kind']} {ref['name']}, which provides OpenBao's address, does not exist. {remedy} {unwritten}"
     return not_ready(_TYPE, reasons.WAITING_FOR_STORE, message.strip())
 
 
@@ -93,7 +93,9 @@ def checking_role(plane: ControlPlane) -> tuple[str, Role]:
 def not_onboarded(plane: ControlPlane, cause: str) -> Verdict:
     command = f"c5c3-orders openbao setup-database-tenant {plane.namespace} {plane.metadata.name}"
     command += f" --kubeconfig FILE {LOGIN_OPTIONS}"
-    message = f"OpenBao has run no statement on the plane's MariaDB yet: {cause}. Onboard it with `{command}`."
+    message = (
+        f"OpenBao has not yet run a test statement on the ControlPlane's MariaDB: {cause}. Onboard it with `{command}`."
+    )
     return not_ready(_TYPE, reasons.WAITING_FOR_ONBOARDING, message)
 
 

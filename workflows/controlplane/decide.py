@@ -45,7 +45,7 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
     # K-ORC gets a recorded login before any probe, and so during an outage too, because deletions need its Secrets.
     writes = probing.korcs_writes(seen) if probing.is_recorded(seen) else ()
     if writes:
-        return while_probing(probing, seen, "K-ORC's Secrets are about to be written.", *writes)
+        return while_probing(probing, seen, "Writing the Secrets for K-ORC.", *writes)
 
     keystone_id = probe.keystone_id(probing, seen)
     if not keystone_id:
@@ -63,7 +63,7 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
     if is_another or not probing.is_recorded(seen):
         writes = _forget_domain(probing, seen) if is_another else ()
         recording = _recording(probing, keystone_id, seen)
-        return while_probing(probing, seen, "The login is about to be recorded.", *writes, recording)
+        return while_probing(probing, seen, "Recording the verified admin credential.", *writes, recording)
 
     return _decide_domain(probing, seen)
 
@@ -100,16 +100,20 @@ def _describe_another_keystone(probing: Probing, keystone_id: str, seen: Seen) -
     plane = probing.plane
     record = probing.record(seen)
     if record is None:
-        fact = f"K-ORC has had another URL than {plane.auth_url}, and that Keystone's id is not recorded yet"
+        fact = (
+            f"K-ORC previously used a URL other than {plane.auth_url}, and the ID of that Keystone has not been"
+            " recorded"
+        )
     else:
         fact = (
-            f"{plane.auth_url} is another Keystone than the one that was probed at {record.external.auth_url}: its role"
-            f" admin has the id {keystone_id}, not {record.keystone_id}"
+            f"{plane.auth_url} is a different Keystone from the one that was verified at {record.external.auth_url}:"
+            f" its admin role has the ID {keystone_id}, not {record.keystone_id}"
         )
     annotate = f"kubectl -n {plane.namespace} annotate --overwrite controlplanes.c5c3.io {plane.metadata.name}"
     return (
-        f"{fact}. The orders' resources are in the former one, so orders wait and keep their Secrets. Change the plane"
-        f" back. If this Keystone has their data, or their access has ended: {annotate} {ACCEPT}={keystone_id}"
+        f"{fact}. The orders' resources are in the previous Keystone, so the orders are waiting and keep their Secrets."
+        " Revert the change to the ControlPlane. If the new Keystone has their data, or their access has been revoked,"
+        f" accept it instead: {annotate} {ACCEPT}={keystone_id}"
     )
 
 
@@ -129,7 +133,7 @@ def _recording(probing: Probing, keystone_id: str, seen: Seen) -> Write:
         external=plane.spec.services.keystone.external.model_copy(update={"ca_bundle_secret_ref": authority}),
         admin_credential=plane.spec.korc.admin_credential,
     )
-    return write(Act.APPLY, manifests.record(probing.children, record), log="a probed login takes effect")
+    return write(Act.APPLY, manifests.record(probing.children, record), log="switched to the verified admin credential")
 
 
 # -- the domain -------------------------------------------------------------------------------------------------------
@@ -142,8 +146,9 @@ def _check_domain(probing: Probing, seen: Seen) -> Verdict | None:
     if not former or keystone_name_key(former) == keystone_name_key(plane.admin_domain):
         return None
     message = (
-        f"The plane's domain is {former!r}, but spec.korc.adminCredential.domainName is {plane.admin_domain!r}. Change"
-        f" that back, or delete the plane's orders and then {mention(manifests.domain(probing.children))}."
+        f"The ControlPlane's domain is {former!r}, but spec.korc.adminCredential.domainName is {plane.admin_domain!r}."
+        " Revert that field, or delete the ControlPlane's orders and then"
+        f" {mention(manifests.domain(probing.children))}."
     )
     return not_ready(_TYPE, reasons.DOMAIN_MISMATCH, message, REFRESH_SECONDS)
 

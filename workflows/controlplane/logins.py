@@ -93,16 +93,19 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
     if source.is_korcs:
         if fault := _disagreement(plane, source.text):
             secret = f"Secret {plane.namespace}/{korcs_name}"
-            return _login_error(f"{secret} lacks the plane's labels, so it is taken for your own login. Its {fault}.")
+            return _login_error(
+                f"{secret} lacks the ControlPlane's labels, so it is treated as an admin credential that you manage."
+                f" Its {fault}."
+            )
     elif not source.text.rstrip("\r\n"):
         return _login_missing(
             f"Secret {plane.namespace}/{name} is missing or has no {key}; spec.korc.adminCredential.passwordSecretRef"
-            f" names it. To create it from the admin's clouds.yaml, run {plane_update(plane.key, '--credential')}."
+            f" refers to it. To create it from the admin's clouds.yaml, run {plane_update(plane.key, '--credential')}."
         )
     elif has_whole_file(plane):
         fault = _disagreement(plane, source.text) or _other_interface(plane, source.text)
         if fault:
-            return _login_error(f"Secret {plane.namespace}/{name} does not agree with the plane. Its {fault}.")
+            return _login_error(f"Secret {plane.namespace}/{name} does not match the ControlPlane. Its {fault}.")
 
     _, bundle_ref = plane.keystone_bundle
     if bundle_ref.name and not bundle:
@@ -205,10 +208,13 @@ def _describe_foreign(children: Manifests, secret: Body) -> str:
     meta = secret["metadata"]
     labels = " ".join(f"{key}={value}" for key, value in children.marks.labels.items())
     command = f"kubectl -n {meta['namespace']} label secret {meta['name']} --overwrite {labels}"
-    remedy = f"To have its content overwritten: {command}"
+    remedy = f"To let the operator overwrite it: {command}"
     if secret != manifests.writing_login(children):
-        remedy = f"Name another Secret in spec.korc.adminCredential.cloudCredentialsRef. {remedy}"
-    return f"{mention(secret)} has another login and lacks the plane's labels, so it is left alone. {remedy}"
+        remedy = f"Specify a different Secret in spec.korc.adminCredential.cloudCredentialsRef. {remedy}"
+    return (
+        f"{mention(secret)} contains a different credential and lacks the ControlPlane's labels, so the operator does"
+        f" not modify it. {remedy}"
+    )
 
 
 def _describe_deleting(secret: Body) -> str:
@@ -217,8 +223,9 @@ def _describe_deleting(secret: Body) -> str:
         f"""kubectl -n {meta["namespace"]} patch secret {meta["name"]} -p '{{"metadata":{{"finalizers":null}}}}'"""
     )
     return (
-        f"{mention(secret)} is being deleted. K-ORC holds it for the plane's orders, and cannot use it for new ones."
-        f" Release it: {release}. The plane then writes it, or you apply your own again."
+        f"{mention(secret)} is being deleted. K-ORC blocks the deletion because existing orders need the Secret, and"
+        f" cannot use it for new orders. Remove its finalizers: {release}. The operator then recreates it. If you"
+        " manage the Secret yourself, apply it again."
     )
 
 
@@ -235,7 +242,7 @@ def _disagreement(plane: ControlPlane, document: str) -> str:
     if not cloud:
         return (
             f"clouds.yaml is missing or has no cloud {plane.cloud_name!r}, which"
-            " spec.korc.adminCredential.cloudCredentialsRef.cloudName names"
+            " spec.korc.adminCredential.cloudCredentialsRef.cloudName specifies"
         )
     auth = _mapping(cloud, "auth")
     if _unversioned(_text(auth.get("auth_url"))) != _unversioned(plane.auth_url):
@@ -248,9 +255,7 @@ def _disagreement(plane: ControlPlane, document: str) -> str:
         return f"region_name is {region!r}, but tenants would receive spec.region, {plane.region!r}"
     user = _text(auth.get("username"))
     if user and keystone_name_key(user) != keystone_name_key(plane.admin_user):
-        return (
-            f"username is {user!r}. Set spec.korc.adminCredential.userName to it, so that no order can have that name"
-        )
+        return f"username is {user!r}. Set spec.korc.adminCredential.userName to that name, so that no order can use it"
     return ""
 
 

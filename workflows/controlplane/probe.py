@@ -61,8 +61,8 @@ def decide_pending(probing: Probing, seen: Seen) -> Decision:
         return waiting
 
     message = (
-        f"{probing.plane.auth_url} answers that the role admin does not exist, as a gateway without a route to Keystone"
-        " does."
+        f"{probing.plane.auth_url} reports that the admin role does not exist. The response may come from a gateway"
+        " that has no route to Keystone."
     )
     return _failing(probing, by_name, seen, korc.ENDPOINT_UNREACHABLE, message)
 
@@ -110,7 +110,7 @@ def _write_probes_secret(probing: Probing, seen: Seen) -> Decision | None:
         # The Secret is being deleted. The probes go too, because K-ORC holds the Secret for them.
         return while_probing(probing, seen, obstacle.message, *remove_probes(children, seen), *discard(live, seen))
     if writes := logins.secret_writes(children, (body,), probing.for_probe, seen):
-        return while_probing(probing, seen, f"{mention(body)} is about to be written.", *writes)
+        return while_probing(probing, seen, f"Writing {mention(body)}.", *writes)
     return None
 
 
@@ -119,22 +119,22 @@ def _wait_for_import(probing: Probing, body: Body, seen: Seen) -> Decision | Non
     children = probing.children
     probe = seen.of(body)
     if probe is None:
-        return while_probing(probing, seen, f"{mention(body)} is about to be made.", write(Act.CREATE, body))
+        return while_probing(probing, seen, f"Creating {mention(body)}.", write(Act.CREATE, body))
     if obstacle := foreign_or_deleting(probe, children.marks):
         writes = discard(probe, seen) if children.marks.own(probe.metadata) else ()
         return while_probing(probing, seen, obstacle.message, *writes)
     if probe.metadata.annotations.get(LOGIN) != probing.digest:
-        return while_probing(probing, seen, "The login has changed.", *remove_probes(children, seen))
+        return while_probing(probing, seen, "The admin credential has changed.", *remove_probes(children, seen))
 
     report = korc.latest_message(probe)
     if korc.login_refused(probe) and probing.has_password:
         refusal = manifests.refusal_record(children, probing.digest, report)
-        recording = write(Act.APPLY, refusal, log="Keystone has refused the admin")
+        recording = write(Act.APPLY, refusal, log="Keystone rejected the admin credential")
         return Decision(verdict=_refused(probing), writes=(recording,))
     if korc.is_retrying(probe):
         return _failing(probing, body, seen, *_cause(probing, probe))
     if korc.read_probe(probe) is korc.Probe.PENDING:
-        return while_probing(probing, seen, f"{mention(body)} probes the admin login: {report}")
+        return while_probing(probing, seen, f"{mention(body)} is verifying the admin credential: {report}")
     return None
 
 
@@ -155,18 +155,20 @@ def _cause(probing: Probing, probe: Child) -> tuple[str, str]:
     status = korc.http_status(report)
     if korc.login_refused(probe):
         message = (
-            f"Keystone refuses the application credential of {plane.admin_user!r}. Its secret may be wrong, it may have"
-            " expired, or its user or project may be disabled. With disable_user_account_days_inactive, Keystone"
+            f"Keystone rejected the application credential of {plane.admin_user!r}. Its secret may be wrong, it may"
+            " have expired, or its user or project may be disabled. With disable_user_account_days_inactive, Keystone"
             " disables such a user unless it has the option ignore_user_inactivity. To replace the credential, run"
             f" {plane_update(plane.key, '--credential')}. K-ORC: {report}"
         )
         return korc.AUTHENTICATION_FAILED, message
     if status == 403:
-        message = f"Keystone accepts the login of {plane.admin_user!r}, but it lacks the role admin. K-ORC: {report}"
+        message = (
+            f"Keystone accepted the credential of {plane.admin_user!r}, but it lacks the admin role. K-ORC: {report}"
+        )
         return korc.CREDENTIAL_DRIFT, message
     if status == 404 and not probing.has_password:
         causes = "The application credential was deleted, or a gateway has no route to Keystone"
-        return korc.ENDPOINT_UNREACHABLE, f"{plane.auth_url} answers 404. {causes}. K-ORC: {report}"
+        return korc.ENDPOINT_UNREACHABLE, f"{plane.auth_url} returned 404. {causes}. K-ORC: {report}"
     if status is not None:
         # Also a 401 to a token that Keystone has just issued, as from a node with other Fernet keys.
         return korc.ENDPOINT_UNREACHABLE, f"{plane.auth_url}: {report}"
@@ -176,8 +178,8 @@ def _cause(probing: Probing, probe: Child) -> tuple[str, str]:
 def _refused(probing: Probing) -> Verdict:
     plane = probing.plane
     message = (
-        f"Keystone refuses the login of {plane.admin_user!r}. It is not tried again, because that could lock the admin"
-        f" out. Replace the credential with {plane_update(plane.key, '--credential')}, or run `c5c3-orders resync"
-        f" ControlPlane:{plane.key}` once Keystone accepts it again."
+        f"Keystone rejected the password of {plane.admin_user!r}. The operator does not retry, because that could lock"
+        f" the admin out. Replace the credential with {plane_update(plane.key, '--credential')}, or run"
+        f" `c5c3-orders resync ControlPlane:{plane.key}` once Keystone accepts it again."
     )
     return not_ready(_TYPE, korc.AUTHENTICATION_FAILED, message, None)

@@ -51,8 +51,8 @@ def duplicate(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdict | None
     if first in ("", plane.metadata.name):
         return None
     message = (
-        f"Namespace {plane.namespace} has ControlPlane {first} already, and only one plane of a"
-        " namespace is served. Move this plane to a namespace of its own."
+        f"Namespace {plane.namespace} already has ControlPlane {first}, and only one ControlPlane with a Keystone is"
+        " supported per namespace. Move this ControlPlane to its own namespace."
     )
     return not_ready(reasons.ADMIN_CREDENTIAL_READY, reasons.DUPLICATE, message)
 
@@ -66,8 +66,8 @@ def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdi
     if first in ("", plane.metadata.name):
         return None
     message = (
-        f"ControlPlane {plane.namespace}/{first} has a database already, and OpenBao has one connection for each"
-        " namespace. Move this plane and its MariaDB to a namespace of their own."
+        f"ControlPlane {plane.namespace}/{first} already has a database, and OpenBao has only one database connection"
+        " per namespace. Move this ControlPlane and its MariaDB to their own namespace."
     )
     return not_ready(reasons.DB_CREDENTIALS_READY, reasons.DUPLICATE, message)
 
@@ -82,8 +82,9 @@ def reference_running(condition: str, lease: Body | None, now: datetime) -> Verd
     if now - datetime.fromisoformat(spec["renewTime"]) > _RENEWED_WITHIN:
         return None
     message = (
-        f"CobaltCore renews the Lease {lease['metadata']['namespace']}/{REFERENCE_LEASE}, and it serves all"
-        f" ControlPlanes, so nothing is written. Scale it to zero, or serve no namespace ({settings.SERVE})."
+        f"CobaltCore is running (it is renewing the Lease {lease['metadata']['namespace']}/{REFERENCE_LEASE}) and"
+        " manages all ControlPlanes, so c5c3-orders makes no changes. Scale CobaltCore to zero, or clear the list of"
+        f" managed namespaces ({settings.SERVE})."
     )
     return not_ready(condition, reasons.REFERENCE_RUNNING, message)
 

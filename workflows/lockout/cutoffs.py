@@ -14,5 +14,5 @@ REVOKE_CREDENTIALS = Cutoff(
 WITHDRAW_ROLES = Cutoff("withdraw its roles", kinds.KORC_ROLE_ASSIGNMENT, traces=(kinds.KORC_ROLE,))
 DISABLE_ENDPOINTS = Cutoff("disable its endpoints", kinds.KORC_ENDPOINT)
 DISABLE_PROJECT = Cutoff(
-    "disable its project if it has made it", kinds.KORC_PROJECT, applies=lambda lockout: lockout.covers_projects
+    "disable its project if the order created it", kinds.KORC_PROJECT, applies=lambda lockout: lockout.covers_projects
 )

@@ -213,7 +213,9 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
     unusable |= {order.title for order in tenant.orders if order.lacks_consent}
     orders = [_restored(lockout, order, unusable, _age(report, now)) for order in tenant.orders]
     if tenant.unread:
-        orders.append(_of_cluster(f"they replace their credentials once their cluster is reached: {tenant.unread}"))
+        orders.append(
+            _of_cluster(f"their credentials will be replaced once their cluster is reachable: {tenant.unread}")
+        )
     if _age(report, now) > RESTORED_SECONDS:
         # The undo has to end, so the orders that are still not Ready are reported with their cause and given up.
         orders = [entry.model_copy(update={"final": not entry.done}) for entry in orders]
@@ -264,7 +266,7 @@ def _not_yet_stopped(tenant: Tenant, report: Report, now: datetime) -> list[Acce
     if is_late:
         # An order that was created during the phase never runs a step, even if it has not reported that yet.
         silent = [order for order in silent if not order.is_created_after(report.entered)]
-    message = f"it has not reported {ACCESS_REVOKED} yet, so one of its steps may still write"
+    message = f"it has not reported {ACCESS_REVOKED} yet, so one of its steps may still make changes"
     return [Access(order=order.title, what=WHOLE_ORDER, final=is_late, message=message) for order in silent]
 
 
@@ -302,7 +304,9 @@ def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: 
     if order.fault_key in (lockout.unready or ()):
         if order.had_role:  # an order keeps its role while it waits, but cannot grant it again
             return entry.model_copy(update={"final": True, "message": order.cause})
-        return entry.model_copy(update={"done": True, "message": f"It was not Ready before either. {order.cause}"})
+        return entry.model_copy(
+            update={"done": True, "message": f"It was not Ready before the lockout either. {order.cause}"}
+        )
     if order.is_duplicate:
         return entry.model_copy(update={"final": True, "message": f"Another order has its role now. {order.cause}"})
     return entry.model_copy(update={"message": order.cause})
@@ -314,10 +318,10 @@ def _obstacle(lockout: Lockout, order: TenantOrder) -> str:
     if gate := order.frozen_by:
         return f"{gate.reason}: {gate.message}"
     if plane.paused:
-        return f"ControlPlane {plane.key} is paused. The order is served once the annotation {PAUSED} is removed."
+        return f"ControlPlane {plane.key} is paused. The order resumes once the annotation {PAUSED} is removed."
     if order.paused and order.version not in lockout.intact:
         return (
-            "It is paused, and the pause may be holding back an edit. It is served after"
+            "It is paused, and the pause may be blocking a pending change. To resume it, run"
             f" `c5c3-orders unpause {order.ref.workflow_id}`."
         )
     return ""

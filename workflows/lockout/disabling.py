@@ -62,7 +62,7 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
 
     before = recorded(child)
     if before is Before.GONE:
-        return done(what, "It is gone from Keystone.")
+        return done(what, "It no longer exists in Keystone.")
     request = lockout.requested.isoformat()
     is_disabled = adoption.declares_disabled(child)
     # A repeated command reads the resource again, because an administrator may have enabled it since.
@@ -71,7 +71,7 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
         return _wait_for_report(what, child, children, seen, enabled=False)
     if not is_disabled and before is Before.ENABLED and not korc.up_to_date(child):
         # An undo was interrupted. An import could still show the resource as the lockout has left it.
-        return pending(what, "It is disabled again.", [_disable(child, before, request, children, None)])
+        return pending(what, "It is being disabled again.", [_disable(child, before, request, children, None)])
     return _read_and_disable(what, child, request, children, seen)
 
 
@@ -79,7 +79,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     """Enables the resource if the lockout has disabled it, and then removes the lockout's annotations."""
     before = recorded(child)
     if before is Before.GONE:
-        return impossible(what, "It is gone from Keystone.")
+        return impossible(what, "It no longer exists in Keystone.")
     if korc.vanished(child):
         return _after_404(what, child, children, seen)
 
@@ -89,7 +89,9 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     # The undo enables only what the lockout found enabled, so that it never overrides an administrator.
     if before is not Before.ENABLED:
         if adoption.declares_disabled(child):
-            return impossible(what, "It stays disabled, because the lockout did not find it enabled.", forget)
+            return impossible(
+                what, "It stays disabled, because it is not known to have been enabled before the lockout.", forget
+            )
         return done(what, writes=forget)
 
     if adoption.declares_disabled(child):
@@ -227,7 +229,7 @@ def _read(what: str, child: Child, children: Manifests, seen: Seen) -> Child | P
     if not korc.up_to_date(probe) and korc.age(probe, seen.now) < korc.RESPONSE_TIME:
         return pending(what, "K-ORC is reading it from Keystone.")  # it reports the id first
     if child.kind == KORC_PROJECT and _state_in(probe) is Before.UNKNOWN:
-        return pending(what, f"K-ORC has not reported its tags, which a write would erase ({korc.quoted(probe)}).")
+        return pending(what, f"K-ORC has not reported its tags, which an update would erase ({korc.quoted(probe)}).")
     return probe
 
 
@@ -248,7 +250,7 @@ def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> Progr
         again = [write(Act.DELETE, body) for body in (*wanted.probes, reference_to(proof))]
         return pending(what, wanted.message, [*again, annotate(reference_to(child), MISSED, "true")])
     record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
-    return pending(what, "It is gone from Keystone.", [record])
+    return pending(what, "It no longer exists in Keystone.", [record])
 
 
 def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests, seen: Seen) -> Progress:
@@ -257,7 +259,7 @@ def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests,
     A write of the same spec would not wake K-ORC, so the child is unlatched instead.
     """
     if not korc.idle(child):
-        return wait_for_korc(what, "K-ORC has yet to disable it", child, children, seen)
+        return wait_for_korc(what, "Waiting for K-ORC to disable it", child, children, seen)
     writes = [unlatch(child, seen.now), write(Act.DELETE, reference_to(probe))]
     return pending(what, "K-ORC is about to disable it.", writes)
 
@@ -275,8 +277,8 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *
     state = decide_child(reference_to(child), children.marks, seen)
     verb = "enable" if enabled else "disable"
     if state.phase is Phase.FAILED and not korc.may_recover(child):
-        return impossible(what, f"Keystone refuses to {verb} it ({korc.quoted(child)}).")
-    return wait_for_korc(what, f"K-ORC has yet to {verb} it", child, children, seen)
+        return impossible(what, f"Keystone rejected the request to {verb} it ({korc.quoted(child)}).")
+    return wait_for_korc(what, f"Waiting for K-ORC to {verb} it", child, children, seen)
 
 
 def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
@@ -290,7 +292,7 @@ def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Prog
     wake_up = unlatch(child, seen.now)
     if change := adoption.changed_by_hand(child, probe):
         wake_up = patch(reference_to(child), {"spec": {"resource": change}})
-    return pending(what, "K-ORC reads it again.", [wake_up, write(Act.DELETE, reference_to(probe))])
+    return pending(what, "K-ORC is reading it from Keystone again.", [wake_up, write(Act.DELETE, reference_to(probe))])
 
 
 def _state_in(reported: Child) -> Before:
@@ -326,7 +328,7 @@ def _lookup_of(child: Child, children: Manifests, seen: Seen) -> Lookup:
     probe = lookup.helper(child.kind, stem + lookup.PROBE, child.metadata.namespace, children.marks)
     probe = lookup.importing(probe, plane.cred_ref, {"id": child.status.id})
     proof = lookup.proof_for(stem + lookup.PROOF_AFTER, child.kind, children.marks, plane, plane.cred_ref)
-    message = "Keystone has not answered yet"
+    message = "Keystone has not responded yet"
     if seen.of(proof) is not None:  # it is made only after an empty probe
-        message = "Keystone does not find it, or a gateway answers in its place"
+        message = "It was not found in Keystone, or a gateway responded instead of Keystone"
     return Lookup(probes=[probe], proof=proof, marks=children.marks, message=message, expires=True)

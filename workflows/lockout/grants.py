@@ -23,10 +23,10 @@ _ASSIGNMENT = "assign"
 """What follows the order's prefix in the names of a RoleAssignment and of its probes."""
 
 _CREDENTIALS = "application credentials"
-_IN_DOUBT = "Keystone has yet to show whether the user still exists."
+_IN_DOUBT = "Waiting for Keystone to confirm whether the user still exists."
 _RESTRICTED = (
-    "Keystone refuses them while their user is disabled. The plane's admin logs in with a restricted application"
-    " credential and cannot delete them, so the order does that after an undo."
+    "Keystone rejects them while their user is disabled. The ControlPlane's admin credential is a restricted"
+    " application credential and cannot delete them, so the operator deletes them after the lockout is undone."
 )
 
 

@@ -40,7 +40,7 @@ def decide_user(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
 def _lock_out(user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     what = f"user {adoption.name_of(user)}"
     if _is_admin(user, children, seen):
-        return impossible(what, "It is the plane's own admin, and the plane would be locked out with it.")
+        return impossible(what, "It is the ControlPlane's admin user, so disabling it would lock out the ControlPlane.")
     return disabling.decide_disabled(what, user, children, lockout, seen)
 
 
@@ -85,7 +85,7 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
     made_by_undo = [
         number for number, secret in secrets.items() if secret.metadata.annotations.get(_MADE_BY) == request
     ]
-    message = "Its password is replaced first."
+    message = "Waiting for its password to be replaced."
 
     if not made_by_undo:
         # The number is above that of every existing Secret, because the tenant may know any of their passwords.

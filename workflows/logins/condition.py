@@ -43,16 +43,18 @@ def blocker(generations: Generations, state: ChildState, removing: Removing) -> 
         message = f"Generation {live} {generations.defect}. {state.message}".strip()
         return replace(state, phase=Phase.WAITING, message=message)
     if removing.left and revocation_is_overdue(generations):
-        message = f"Generation {live} works, but a replaced one is not revoked. {pending(generations, removing)}"
+        message = (
+            f"Generation {live} works, but a previous credential has not been revoked. {pending(generations, removing)}"
+        )
         return ChildState(phase=Phase.FAILED, message=message)
 
     deadline = _rotation_deadline(generations)
     if deadline is None or deadline > generations.seen.now:
         return None
     expires_at = generations.status.expires_at
-    expiry = f"until {rfc3339(expires_at)}" if expires_at else "meanwhile"
+    expiry = f"until {rfc3339(expires_at)}" if expires_at else "in the meantime"
     cause = state.message or pending(generations, removing)
-    message = f"The rotation has not succeeded for minutes. Generation {live} works {expiry}. {cause}"
+    message = f"The rotation has not succeeded after several minutes. Generation {live} works {expiry}. {cause}"
     return ChildState(phase=Phase.FAILED, message=message.strip())
 
 
@@ -60,7 +62,7 @@ def working(generations: Generations, reporting: Reporting, message: str, waits_
     """Returns the True condition. If `waits_for` describes unfinished work, the order is checked again soon."""
     delete_at = generations.status.previous_delete_at
     if generations.in_grace and delete_at:
-        message += f" Generation {generations.previous} is deleted at {rfc3339(delete_at)}."
+        message += f" Generation {generations.previous} will be deleted at {rfc3339(delete_at)}."
         if generations.live and generations.due:
             command = f"c5c3-orders rotate --now {generations.terms.order_id}"
             message += (
@@ -101,7 +103,7 @@ def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
         return ""
     named = f", such as {leftovers}" if leftovers else ""
     return (
-        f"After a restore or the loss of a child, Keystone may have credentials that no order revokes{named}. Check"
+        f"After a restore or the loss of a child, Keystone may have credentials that no order will revoke{named}. Check"
         f" `openstack application credential list --user {generations.terms.scope[0]}`."
     )
 
@@ -109,11 +111,11 @@ def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
 def pending(generations: Generations, removing: Removing) -> str:
     """Describes an unfinished removal, delivery or rotation. Empty if there is none."""
     if removing.left:
-        return f"The order waits for {removing.left[0]}."
+        return f"The order is waiting for {removing.left[0]}."
     if generations.previous and not generations.in_grace:
-        return f"Generation {generations.previous} is kept, because the delivered Secret still holds it."
+        return f"Generation {generations.previous} is kept, because the delivered Secret still contains it."
     if generations.live and generations.wanted != generations.live:
-        return f"Generation {generations.wanted} follows."
+        return f"Rotating to generation {generations.wanted}."
     return ""
 
 

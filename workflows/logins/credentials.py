@@ -126,7 +126,7 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
     removing = _decide_removal(generations, 0)
     pending = condition.pending(generations, removing)
     if removing.left and condition.revocation_is_overdue(generations):
-        overdue = ChildState(phase=Phase.FAILED, message=f"A retired credential is not revoked. {pending}")
+        overdue = ChildState(phase=Phase.FAILED, message=f"A retired credential has not been revoked. {pending}")
         decision = blocked(reporting.type, series.children.plane, overdue, reporting.reasons)
     else:
         decision = condition.working(generations, reporting, "The application credential is being retired.", pending)
@@ -155,7 +155,7 @@ def decide_revocations(children: Manifests, login: Login | None, deleted: dateti
     else:
         login_state = decide_login(login, seen, needed_since=deleted, revoking=True)
     if login_state.phase is Phase.FAILED:
-        removing = replace(removing, left=(*removing.left, f"the user's login. {login_state.message}"))
+        removing = replace(removing, left=(*removing.left, f"K-ORC to log in as the user. {login_state.message}"))
     if login_state.writes or login_state.ready:
         # The login's writes come first, so that each deletion meets the Secret in its intended state.
         return replace(removing, writes=(*login_state.writes, *removing.writes))
@@ -204,7 +204,9 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
         return ChildState(phase=Phase.WAITING)
     being_revoked = [revocation.name for revocation in revocations(series.children.marks, seen)]
     if credential["metadata"]["name"] in being_revoked:  # that revocation would delete the new credential too
-        return ChildState(phase=Phase.WAITING, message=f"Generation {number} is made again once it is revoked.")
+        return ChildState(
+            phase=Phase.WAITING, message=f"Generation {number} will be recreated once it has been revoked."
+        )
 
     if not generations.has_secret(number):
         if seen.of(secret):
@@ -224,13 +226,13 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
 
 
 def _about_to_be_made(number: int, next_write: Write) -> ChildState:
-    return ChildState(phase=Phase.WAITING, message=f"Generation {number} is about to be made.", writes=(next_write,))
+    return ChildState(phase=Phase.WAITING, message=f"Generation {number} is about to be created.", writes=(next_write,))
 
 
 def _existing_successor(generations: Generations, number: int, login_state: ChildState) -> ChildState:
     """Returns the state of a successor whose child exists. It is ready once the status may switch to it."""
     if generations.is_unusable(number):
-        return ChildState(phase=Phase.WAITING, message=f"Generation {number} is unusable and is made again.")
+        return ChildState(phase=Phase.WAITING, message=f"Generation {number} is unusable and will be recreated.")
     if refused := restricting.refusal(generations, number):
         return refused
     state = _reported_state(generations, number, login_state)
@@ -238,7 +240,7 @@ def _existing_successor(generations: Generations, number: int, login_state: Chil
     if state.ready and unchecked:
         # Clients may be using a restored credential. It can get its grace period only once K-ORC has found it.
         child = generations.credentials[unchecked[0]]
-        message = f"K-ORC has yet to find generation {unchecked[0]}: {korc.latest_message(child)}"
+        message = f"Waiting for K-ORC to find generation {unchecked[0]} in Keystone: {korc.latest_message(child)}"
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     return state
 
@@ -252,19 +254,21 @@ def _reported_state(generations: Generations, number: int, login_state: ChildSta
     if state.ready and child.status.id:
         return state
     if failed(child):
-        message = f"Generation {number} has failed, and only a higher generation replaces it. {state.message}"
+        message = f"Generation {number} has failed, and can only be replaced by a higher generation. {state.message}"
         return replace(state, message=message)
     if not login_state.ready:
         if number == generations.live:
             return ChildState(phase=Phase.READY)  # K-ORC cannot check it without the login, but it works for clients
         return _without_login(number, login_state)
     # Even if K-ORC has stopped after a network error, this is a wait, because the state's writes make it try again.
-    message = f"Generation {number} is being made. {state.message}".strip()
+    message = f"Generation {number} is being created. {state.message}".strip()
     return replace(state, phase=Phase.WAITING, message=message)
 
 
 def _without_login(number: int, login_state: ChildState) -> ChildState:
-    return ChildState(phase=login_state.phase, message=f"Generation {number} cannot be made yet. {login_state.message}")
+    return ChildState(
+        phase=login_state.phase, message=f"Generation {number} cannot be created yet. {login_state.message}"
+    )
 
 
 def _decide_removal(generations: Generations, wanted: int) -> Removing:

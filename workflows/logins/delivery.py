@@ -17,7 +17,7 @@ NOT_PUBLISHED = "KeystoneNotPublished"
 def not_published(plane_key: str, location: str) -> str:
     """Returns the message for a Keystone that the cluster `location` cannot reach."""
     return (
-        f"The Keystone of ControlPlane {plane_key} has no address that {location} reaches: set the plane's"
+        f"The Keystone of ControlPlane {plane_key} has no address that {location} can reach: set the ControlPlane's"
         " spec.services.keystone.publicEndpoint or spec.services.keystone.gateway.hostname."
     )
 
@@ -46,4 +46,4 @@ def no_authority(plane: ControlPlane) -> str:
     """Returns the message for a missing Secret with Keystone's CA certificate."""
     field, ref = plane.keystone_bundle
     secret = f"Secret {plane.namespace}/{ref.name}"
-    return f"{secret} is missing or has no {ref.key or 'ca.crt'}; {field} of ControlPlane {plane.key} names it."
+    return f"{secret} is missing or has no {ref.key or 'ca.crt'}; {field} of ControlPlane {plane.key} refers to it."

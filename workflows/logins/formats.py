@@ -45,8 +45,8 @@ def describe_unreadable(values: Mapping[str, str]) -> str:
     if not options:
         return ""
     return (
-        f"The key {CONF} does not work, because its format cannot express the carriage return in {', '.join(options)}."
-        f" Use a name without that character, or take {CLOUD_CONF} out of spec.secret.formats."
+        f"The key {CONF} is unusable, because its format cannot represent the carriage return in {', '.join(options)}."
+        f" Use a name without that character, or remove {CLOUD_CONF} from spec.secret.formats."
     )
 
 

@@ -201,9 +201,9 @@ class Generations(Overlap):
 
     def ended(self, number: int) -> str:
         if self._is_gone(number):
-            return "is gone from Keystone"
+            return "no longer exists in Keystone"
         if self.origin(number) is Origin.RECREATED:
-            return "was gone from Keystone, and K-ORC has made it again with its old secret"
+            return "was deleted from Keystone, and K-ORC has recreated it with its old secret"
         return super().ended(number)
 
     @property
@@ -211,7 +211,7 @@ class Generations(Overlap):
         if self._certain_defect:
             return self._certain_defect
         if self._has_lost_role and not self._has_passed_trial:
-            return "stays delivered, but may have lost a role, because one was taken from the user"
+            return "is still in the Secret, but may have lost a role, because one was removed from the user"
         return ""
 
     @property
@@ -241,13 +241,13 @@ class Generations(Overlap):
         if ended := self.ended(self.live):
             return ended
         if self._is_from_backup(self.live):
-            return "has come out of a backup, and may have been revoked since"
+            return "was restored from a backup, and may have been revoked since"
         if self._has_other_restriction(self.live):
-            return "stays delivered, but does not have the roles and access rules that the order names now"
+            return "is still in the Secret, but does not have the roles and access rules that the order now specifies"
         if not self.terms.names_roles and self.terms.roles and self.terms.roles.isdisjoint(self.live_roles):
-            return "has none of the roles that are bound now"
+            return "has none of the roles that are currently assigned"
         if self._has_other_scope:
-            return "was made for another user, project or set of roles"
+            return "was created for a different user, project or set of roles"
         return ""
 
     @property

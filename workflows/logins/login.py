@@ -115,7 +115,7 @@ def decide_login(
         # A login that K-ORC is not about to use can stay, because it cannot cause a refusal.
         may_be_sent = bool(senders) or revoking
         writes = (_emptied(login.secret),) if offered and may_be_sent else ()
-        return ChildState(phase=Phase.WAITING, message="The user's password is replaced first.", writes=writes)
+        return ChildState(phase=Phase.WAITING, message="Waiting for the user's password to be rotated.", writes=writes)
     if senders and offered != wanted:
         return _end_former_login(login, senders, seen, is_offered=bool(offered))
     return _decide_content(login, live)
@@ -187,7 +187,9 @@ def _end_former_login(login: Login, senders: Sequence[Child], seen: Seen, *, is_
         writes: tuple[Write, ...] = (_emptied(login.secret),)
     else:  # a child at which K-ORC has stopped keeps its old error until K-ORC tries again
         writes = tuple(unlatch(child, seen.now) for child in senders if korc.idle(child))
-    return ChildState(phase=Phase.WAITING, message="K-ORC has yet to give up the user's former login.", writes=writes)
+    return ChildState(
+        phase=Phase.WAITING, message="Waiting for K-ORC to stop using the user's previous credential.", writes=writes
+    )
 
 
 def _decide_content(login: Login, live: Child | None) -> ChildState:
@@ -197,14 +199,16 @@ def _decide_content(login: Login, live: Child | None) -> ChildState:
         update = patch(login.secret, {"data": {CACERT: None}})
     else:
         return ChildState(phase=Phase.READY)
-    return ChildState(phase=Phase.WAITING, message=f"{mention(login.secret)} has yet to be written.", writes=(update,))
+    return ChildState(
+        phase=Phase.WAITING, message=f"{mention(login.secret)} has not been written yet.", writes=(update,)
+    )
 
 
 def _record_refusal(login: Login, document: str, now: datetime) -> Write:
     """Removes the refused document from the Secret, and records it there, in one write."""
     annotations = {REFUSED: login.digest(document), CAUSE: None, REFUSED_AT: rfc3339(now)}
     change = {"data": {DOCUMENT: None}, "metadata": {"annotations": annotations}}
-    return patch(login.secret, change, log="Keystone has refused the user's login")
+    return patch(login.secret, change, log="Keystone rejected authentication as the user")
 
 
 def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
@@ -258,9 +262,9 @@ def _is_disabled(probe: Child | None) -> bool:
 
 def _refused(login: Login, cause: str, seen: Seen, *writes: Write) -> ChildState:
     """Returns the failed state. `cause` is a value of the annotation `CAUSE`, or empty while that is unknown."""
-    message = f"Keystone has refused the login of user {login.user_id} on project {login.project_id} with 401"
+    message = f"Keystone rejected authentication as user {login.user_id} on project {login.project_id} with 401"
     if cause in _DISABLED:
-        message += f", because the {cause} is disabled. The order goes on once Keystone's administrator has enabled it."
+        message += f", because the {cause} is disabled. The order resumes once a Keystone administrator enables it."
     elif refusal := login.refusal(seen):
         message += f". {refusal.message(login.order_id, login.user_order_id)}"
     else:

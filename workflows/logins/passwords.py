@@ -38,9 +38,9 @@ ORDER_UID = "c5c3.io/order-uid"
 """Annotation of a password's Secret: the uid of the order that has made or accepted the password."""
 
 SURVIVORS = (
-    "Application credentials that were made with the old password still work."
-    " Log in as the user, and check `openstack application credential list`."
-    " Earlier tokens may work until the caches of Keystone and the services expire, by default within 15 minutes."
+    "Application credentials that were created with the old password still work. Log in as the user, and check"
+    " `openstack application credential list`. Earlier tokens may work until the caches of Keystone and the services"
+    " expire, by default within 15 minutes."
 )
 
 
@@ -120,7 +120,7 @@ def decide_secret(
     manifest = secret(children, number, taken_over=taken_over, uid=seen.uid)
     live = seen.of(manifest)
     if live is None:
-        message = f"Generation {number} of the password is about to be made."
+        message = f"Generation {number} of the password is about to be created."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, manifest),))
     if not children.marks.own(live.metadata):
         return ChildState(
@@ -134,7 +134,7 @@ def decide_secret(
         message = f"{mention(manifest)} is about to be written again, because the user is adopted."
     elif not _has_password(live):
         # A missing password cannot have been applied, so it is safe to fill in.
-        message = f"{mention(manifest)} has no password in it; one is about to be made."
+        message = f"{mention(manifest)} contains no password; generating one."
     else:
         return ChildState(phase=Phase.READY)
     rewrite = write(Act.APPLY, manifest, exact=True)
@@ -146,16 +146,16 @@ def decide_applied(order: OrderRef, children: Manifests, number: int, user: Chil
     if user is None or not is_applied(children, user, number):
         name = children.name(f"{STEM}{number}")
         detail = f": {korc.latest_message(user)}" if user else "."
-        message = f"Generation {number} of the password is not applied to the user yet (Secret {name}){detail}"
+        message = f"Generation {number} of the password has not been applied to the user yet (Secret {name}){detail}"
         return ChildState(phase=Phase.WAITING, message=message, child=user)
 
     expiry = korc.password_expiry(user)
     if expiry is None or expiry > now:
         return ChildState(phase=Phase.READY)
     message = (
-        f"Keystone refuses the user's password, which expired at {rfc3339(expiry)}, by a rule under"
+        f"Keystone rejects the user's password, which expired at {rfc3339(expiry)} because of a rule in"
         " [security_compliance]. Exempt the user (openstack user set --ignore-password-expiry"
-        f" --ignore-change-password-upon-first-use {user.status.id}), and then ask for a new password"
+        f" --ignore-change-password-upon-first-use {user.status.id}), and then request a new password"
         f" (c5c3-orders rotate {order.workflow_id})."
     )
     return ChildState(phase=Phase.FAILED, message=message, child=user)

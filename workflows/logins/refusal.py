@@ -72,17 +72,17 @@ class Refusal:
         elif not self._is_resynced:
             return None
         change = {"metadata": {"annotations": annotations}}
-        return patch(reference_to(self.secret), change, log="trying the user's refused login again")
+        return patch(reference_to(self.secret), change, log="retrying authentication as the user")
 
     def message(self, order_id: str, user_order_id: str) -> str:
         """Describes the possible causes and fixes, given the workflow ids of this order and of the user's order."""
         resync = f"`c5c3-orders resync {order_id}`"
         if self.next_try is None:
-            when = f"It was tried {_MOST_RETRIES} more times, and only {resync} tries it again"
+            when = f"The operator has retried {_MOST_RETRIES} times, and now retries only when you run {resync}"
         else:
-            when = f"It is tried again at {rfc3339(self.next_try)}, or by {resync}"
+            when = f"The operator retries at {rfc3339(self.next_try)}, or when you run {resync}"
         return (
-            f"{_CAUSES} {when}; more tries could lock the user out. If the password was changed in Keystone, run"
+            f"{_CAUSES} {when}; more attempts could lock the user out. If the password was changed in Keystone, run"
             f" `c5c3-orders rotate {user_order_id}`."
         )
 

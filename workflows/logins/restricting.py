@@ -24,9 +24,9 @@ from workflows.reconcile.observed import Body, reference_to
 CHILDREN = (ROLE_IMPORTS, SERVICES)
 
 DROPPED = (
-    "spec.roles and spec.accessRules have vanished without an edit, as they do under the CRD of release 0.2.0. No"
-    " unrestricted credential is made. Apply the order with these fields again, or raise spec.credentialGeneration to"
-    " get a credential without them."
+    "spec.roles and spec.accessRules disappeared although the order was not edited, which happens with the CRD of"
+    " release 0.2.0. The operator will not create an unrestricted credential. Apply the order with these fields again,"
+    " or increase spec.credentialGeneration to get a credential without them."
 )
 
 
@@ -45,7 +45,9 @@ def await_imports(generations: Generations, number: int) -> ChildState | None:
     worst = blocking(states)
     if worst is None:
         return None
-    state = replace(worst, message=f"Generation {number} cannot be made yet. {worst.message}", writes=writes_of(states))
+    state = replace(
+        worst, message=f"Generation {number} cannot be created yet. {worst.message}", writes=writes_of(states)
+    )
     if state.phase is not Phase.FAILED:
         return state
     if generations.live and not generations.defect:
@@ -66,13 +68,15 @@ def _decide_import(generations: Generations, body: Body) -> ChildState:
     if child.kind == KORC_ROLE:
         sought, field = f"role {filter_.get('name')!r}", "spec.roles"
     else:
-        sought, field = f"service of the type {filter_.get('type')!r}", "spec.accessRules"
+        sought, field = f"service of type {filter_.get('type')!r}", "spec.accessRules"
     if korc.pending_external(child):
-        message = f"K-ORC finds no {sought} in Keystone. Correct {field}, or ask the platform team to add it."
+        message = f"K-ORC found no {sought} in Keystone. Correct {field}, or ask the platform team to add it."
         if child.kind != KORC_ROLE:
-            message += " A type is a word such as compute or identity, and not a service's name such as nova."
+            message += " Use a service type such as compute or identity, not a service name such as nova."
     elif korc.AMBIGUOUS in korc.latest_message(child):
-        message = f"Keystone has more than one {sought}. Remove it from {field}, or ask the platform team to keep one."
+        message = (
+            f"Keystone has more than one {sought}. Remove it from {field}, or ask the platform team to keep only one."
+        )
     elif child.status.id and not child.status.conditions and korc.age(child, seen.now) > korc.RESPONSE_TIME:
         message = (
             f"K-ORC has found the {sought} ({child.status.id}) for {field}, but cannot report it. The usual cause is a"
@@ -91,7 +95,7 @@ def refusal(generations: Generations, number: int) -> ChildState | None:
     if restriction is None or not lacks_role(generations.credentials[number]):
         return None
     message = (
-        f"Keystone refuses generation {number}, because {generations.terms.holder} lacks a role in spec.roles"
+        f"Keystone rejected generation {number}, because {generations.terms.holder} lacks a role in spec.roles"
         f" ({', '.join(restriction.roles)}). Order that role with a KeystoneRoleAssignment, or correct spec.roles."
     )
     return _with_live(generations, ChildState(phase=Phase.FAILED, message=message))
@@ -118,7 +122,8 @@ def check_paths(generations: Generations) -> ChildState | None:
     message = (
         f"Generation {generations.live} does not match spec.accessRules: it allows {', '.join(differences)}, because"
         " Keystone reuses a user's earlier rules regardless of case. Delete this order and any other with such a rule,"
-        f" run `openstack access rule delete {' '.join(rule_ids)}` with the user's password, and order again."
+        f" run `openstack access rule delete {' '.join(rule_ids)}` with the user's password, and create the order"
+        " again."
     )
     return ChildState(phase=Phase.FAILED, message=message)
 
@@ -133,7 +138,7 @@ def _with_live(generations: Generations, state: ChildState) -> ChildState:
     """Adds to the message what is wrong with the credential that clients have meanwhile."""
     if not generations.live:
         return state
-    defect = generations.defect or "stays delivered, but its tokens lack that role too"
+    defect = generations.defect or "is still in the Secret, but its tokens lack that role too"
     return replace(state, message=f"{state.message} Generation {generations.live} {defect}.")
 
 

@@ -33,8 +33,8 @@ def cluster_name(order: OrderRef) -> Gate | None:
         return None
     return Gate(
         reason=CLUSTER_NAME_TOO_LONG,
-        message=f"The cluster is registered under the name {order.cluster!r}, longer than the {LABEL_LIMIT} characters"
-        " a label value carries; register it under a shorter name.",
+        message=f"The cluster is registered under the name {order.cluster!r}, which is longer than the {LABEL_LIMIT}"
+        " characters allowed in a label value; register it under a shorter name.",
     )
 
 
@@ -43,7 +43,8 @@ def locked_out(order: OrderRef, lockout: Lockout) -> Gate:
     return Gate(
         reason=ACCESS_REVOKED,
         message=f"The platform team has revoked the access of namespace {order.namespace!r} on {order.location}. No"
-        f" data is deleted, and the order is not served until the team runs `{lockout.undo_command}`.",
+        " data is deleted, and the order is not reconciled until the platform team runs"
+        f" `{lockout.undo_command}`.",
         requeue_after=FROZEN_SECONDS,
     )
 
@@ -51,8 +52,9 @@ def locked_out(order: OrderRef, lockout: Lockout) -> Gate:
 def plane_not_found(plane_key: str) -> Gate:
     return Gate(
         reason=CONTROL_PLANE_NOT_FOUND,
-        message=f"ControlPlane {plane_key} does not exist; the order is served once it does. If spec.controlPlaneRef"
-        " has a wrong name or lacks the plane's namespace, delete this order and create it again.",
+        message=f"ControlPlane {plane_key} does not exist; the order is waiting for it to be created. If"
+        " spec.controlPlaneRef has the wrong name or omits the ControlPlane's namespace, delete this order and"
+        " create it again.",
         requeue_after=WAIT_SECONDS,
     )
 
@@ -68,9 +70,8 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
         return None
     return Gate(
         reason=NAMESPACE_NOT_ASSIGNED,
-        message=f"No entry of spec.namespaceAssignments on ControlPlane {plane_key} assigns namespace"
-        f" {order.namespace!r} on {order.location}; the order is frozen until one does. Ask the platform team to"
-        " add the entry.",
+        message=f"ControlPlane {plane_key} has no entry in spec.namespaceAssignments for namespace {order.namespace!r}"
+        f" on {order.location}, so the order is frozen. Ask the platform team to add the entry.",
         requeue_after=FROZEN_SECONDS,
     )
 
@@ -81,11 +82,13 @@ def admin_credential(plane: ControlPlane) -> Gate | None:
         return None
     message = f"AdminCredentialReady of ControlPlane {plane.key} is not True yet."
     if reported := find(plane.status.conditions, ADMIN_CREDENTIAL_READY):
-        message += f" It reads {reported.reason}."
+        message += f" It reports {reported.reason}."
     elif plane.external:
-        message += f" A new plane needs a few seconds. If it gets no status, {settings.serve(plane.namespace)}."
+        message += (
+            f" A new ControlPlane needs a few seconds. If its status stays empty, {settings.serve(plane.namespace)}."
+        )
     elif find(plane.status.conditions, DB_CREDENTIALS_READY):
-        message += " If the plane has only a database or a broker, order from a plane with a Keystone."
+        message += " If this ControlPlane has only a database or a broker, order from one that has a Keystone."
     return Gate(reason=WAITING_FOR_ADMIN_CREDENTIAL, message=message, requeue_after=WAIT_SECONDS)
 
 
@@ -98,6 +101,6 @@ def order_name(order: OrderRef) -> Gate | None:
         return None
     return Gate(
         reason="",
-        message=f"metadata.name is longer than the {LABEL_LIMIT} characters a label value carries, so no child can be"
-        " marked as this order's; delete the order and create it under a shorter name.",
+        message=f"metadata.name is longer than the {LABEL_LIMIT} characters allowed in a label value, so the order's"
+        " children cannot be labeled; delete the order and create it under a shorter name.",
     )

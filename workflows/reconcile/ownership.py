@@ -90,15 +90,15 @@ def describe_foreign_child(kind: Kind, namespace: str, name: str, *, is_import: 
     is_import  the object is a K-ORC import, whose deletion leaves the resource in Keystone
     """
     if kind == SECRET or is_import:
-        otherwise = "Otherwise order under another name, or delete the object if it is not needed."
+        otherwise = "Otherwise, use a different name for the order, or delete the object if it is not needed."
     else:
         otherwise = (
-            "Otherwise order under another name. Deleting the object can make its controller delete the resource that"
-            " it manages, including the data."
+            "Otherwise, use a different name for the order. Deleting the object can make its controller delete the"
+            " resource that it manages, including the data."
         )
     return (
         f"The order is refusing to adopt pre-existing {kind} {namespace}/{name}: it was not created by this order, so"
-        f" it is left alone. If it was this order's, put back its labels. {otherwise}"
+        f" it is left unchanged. If it does belong to this order, restore its labels. {otherwise}"
     )
 
 

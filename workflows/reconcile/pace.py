@@ -68,8 +68,8 @@ def pause(failures: int, lasted: float, *, probed: bool) -> float:
 def describe(seconds: float, *, probed: bool) -> str:
     """Describes the time until the next check, for the Temporal UI. `probed` is as for `pause`."""
     if probed and seconds > STEADY_PAUSE:
-        return f"next look when the watcher's probe of OpenBao asks for one, at the latest in {seconds:.0f} s"
-    return f"next look in {seconds:.0f} s"
+        return f"next check when the watcher's OpenBao probe triggers one, at the latest in {seconds:.0f} s"
+    return f"next check in {seconds:.0f} s"
 
 
 def error_interval(lasted: float) -> float:

@@ -35,4 +35,4 @@ def plane_update(plane_key: str, option: str) -> str:
 
 def serve(namespace: str) -> str:
     """Returns the remedy for a ControlPlane in this namespace that nothing serves."""
-    return f"add {namespace} to the served namespaces ({SERVE})"
+    return f"add {namespace} to the managed namespaces ({SERVE})"

@@ -53,7 +53,10 @@ def describe(mentioned: Sequence[str]) -> str:
     names = ", ".join(mentioned[:_MOST_NAMED])
     if len(mentioned) > _MOST_NAMED:
         names += f" and {len(mentioned) - _MOST_NAMED} more"
-    return f"Children with the order's labels that c5c3-orders does not serve stay until the order is deleted: {names}."
+    return (
+        "These children have the order's labels but are not managed by c5c3-orders, and are kept until the order is"
+        f" deleted: {names}."
+    )
 
 
 def with_remarks(decision: Decision, *sentences: str) -> Decision:

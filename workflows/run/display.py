@@ -57,11 +57,11 @@ def label(kind: OrderKind, activity: str, result: Result) -> str:
         return shortened(headline(result))
     if activity in (payloads.ADMIT.name, payloads.EXAMINE.name):
         # After a reconciliation without a change, this is the first line of the timeline.
-        return "check the Ready order" if result.ready else "read order and plane"
+        return "check the Ready order" if result.ready else "read order and ControlPlane"
     if activity == payloads.RELEASE.name:
         return "remove the finalizer"
     if kind.inspection and activity == kind.inspection.inspector.activity:
-        return "look for changes by hand"
+        return "check for drift"
     if kind.removal and activity == kind.removal.activity:
         return "delete the children"
     for step in kind.steps:
@@ -94,18 +94,18 @@ def details(reason: str, result: Result, wait: NextWait, *, in_grace: bool) -> s
         lines += ["The order is being deleted.", ""]
     for verdict in result.verdicts:
         lines.append(f"- **{verdict.type}** {verdict.status} `{verdict.reason}`: {plain(verdict.message)}")
-    lines += [f"- waits for {plain(obstacle)}" for obstacle in result.left]
+    lines += [f"- waiting for {plain(obstacle)}" for obstacle in result.left]
     if in_grace:
         lines.append(f"- a failed step is being retried. {plain(result.note)}")
     elif result.note:
         lines.append(f"- **Ready** False: {plain(result.note)}")
     if wait.every is None:
-        lines.append("- waits for a change")
+        lines.append("- waiting for a change")
     else:
         next_look = pace.describe(wait.every, probed=payloads.is_probed(result.verdicts))
-        lines.append(f"- {next_look}, or at once after a change")
+        lines.append(f"- {next_look}, or immediately after a change")
     if result.due_at is not None:
-        lines.append(f"- next date {rfc3339(result.due_at)}")
+        lines.append(f"- next scheduled reconciliation at {rfc3339(result.due_at)}")
     return "\n".join(lines)
 
 

@@ -214,7 +214,7 @@ class Cluster:
         try:
             answer = await self._request("DELETE", kind, namespace, name, body={"preconditions": preconditions})
         except Conflict:
-            _log.debug("not deleted, it changed since it was read: %s %s/%s", kind.kind, namespace, name)
+            _log.debug("not deleted because it changed since it was read: %s %s/%s", kind.kind, namespace, name)
             # A list, because we have no right to get some kinds.
             listed = await self.list(kind, namespace, name=name)
             return next(iter(listed["items"]), None)

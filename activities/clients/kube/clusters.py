@@ -102,7 +102,11 @@ def namespaces_of(secret: Object) -> list[str] | None:
     assigned = _listed(secret, _ASSIGNED) or []
     if placed is None:
         if assigned:
-            raise _refused(secret, f"{_ASSIGNED} without {_PLACED}; add that key, or remove this one to serve all")
+            raise _refused(
+                secret,
+                f"it has {_ASSIGNED} without {_PLACED}; add the missing key, or remove {_ASSIGNED} to manage all"
+                " namespaces",
+            )
         return None
     if both := sorted(set(placed) & set(assigned)):
         raise _refused(secret, f"{both[0]!r} is under both {_PLACED} and {_ASSIGNED}; remove it from one list")
@@ -205,7 +209,7 @@ class Clusters:
         """The Secret that registers a target cluster. Raises `Unregistered` or `ClusterError`."""
         secret = await self.management.get(SECRET, self._namespace, name)
         if secret is None or not _registers(secret):
-            raise Unregistered(f"no Secret {self._namespace}/{name} registers a cluster of this name")
+            raise Unregistered(f"no Secret {self._namespace}/{name} registers a cluster with this name")
         return secret
 
     async def registrations(self) -> list[Registration]:

@@ -84,7 +84,7 @@ class Connection:
         """Sends the request and returns the object in the response. Raises `ClusterError`."""
         context = request.context
         self._refuse_while_silent(context)
-        busy = ClusterError(context, 0, "NoAnswer", "the cluster is slow, and other orders already wait for it")
+        busy = ClusterError(context, 0, "NoAnswer", "the cluster is slow, and other orders are already waiting for it")
         try:
             # Pauses count towards the time limit, which bounds how late a write can reach the server.
             async with slots.using(self._name, busy), asyncio.timeout(REQUEST_SECONDS) as limit:
@@ -93,7 +93,7 @@ class Connection:
             raise ClusterError(context, 0, type(error).__name__, self._record_silence(error)) from None
         self._silence = _Silence()
         span.set_attribute("http.response.status_code", status)
-        self.refused = f"the API server{self.where} does not accept our login" if status == 401 else ""
+        self.refused = f"the API server{self.where} rejected the credentials" if status == 401 else ""
         if status >= 400:
             raise responses.error_of(context, status, data)
         if (result := responses.parsed(data)) is None:
@@ -189,7 +189,7 @@ class Connection:
         self._silence.count += 1
         cause = self.transport.explain(error)
         if isinstance(error, TimeoutError) and self._renewal.is_running:
-            cause += " while the login was being renewed"
+            cause += " while the credentials were being renewed"
         if self._silence.count >= SILENCES or isinstance(error, aiohttp.ClientSSLError):
             self.refused = f"requests to the API server{self.where} fail: {cause}"
         return cause
@@ -204,5 +204,7 @@ class Connection:
         now = time.monotonic()
         if now < self._silence.trial_at:
             error = Outage if now - self._silence.since > SILENT_SECONDS else ClusterError
-            raise error(context, 0, "NoAnswer", "the cluster has not answered lately; it is asked every few seconds")
+            raise error(
+                context, 0, "NoAnswer", "the cluster did not respond to recent requests; retrying every few seconds"
+            )
         self._silence.trial_at = now + SILENT_SECONDS

@@ -66,7 +66,9 @@ def parse(content: bytes, what: str) -> Fields:
             encoded = isinstance(document, str) and document.startswith(
                 ("YXBpVmVyc2lvb", "eyJhcGlWZXJzaW9u")
             )  # apiVersion
-            raise _Unusable("it is still base64; decode it" if encoded else "it has no clusters, users and contexts")
+            raise _Unusable(
+                "it is still base64-encoded; decode it" if encoded else "it has no clusters, users and contexts"
+            )
         for key in ("cluster", "user", "context"):
             entries = document.get(f"{key}s") or []
             if not isinstance(entries, list) or not all(
@@ -120,7 +122,7 @@ def of_pod() -> Transport:
     """Builds a transport that logs in with the pod's ServiceAccount."""
     host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
     if not host or not port:
-        raise BadKubeconfig("not running in a pod and no kubeconfig given: set C5C3_KUBECONFIG to one")
+        raise BadKubeconfig("not running in a pod and no kubeconfig given: set C5C3_KUBECONFIG to a kubeconfig file")
     if ":" in host:
         host = f"[{host}]"  # IPv6
     cluster = {"server": f"https://{host}:{port}", "certificate-authority": "ca.crt"}
@@ -170,7 +172,7 @@ def _chosen(content: Fields, context: str | None) -> tuple[Fields, Fields]:
         entries = _entries(content, key)
         if name in entries:
             return entries[name]
-        missing = f"it has no {key} {name!r}" if name else f"it names no current {key}"
+        missing = f"it has no {key} {name!r}" if name else f"it has no current {key}"
         raise _Unusable(f"{missing} (its {key}s: {', '.join(sorted(entries)) or 'none'})")
 
     if not any(content.values()):
@@ -186,8 +188,8 @@ def _chosen(content: Fields, context: str | None) -> tuple[Fields, Fields]:
 def _refuse_external(what: str, *entries: Fields) -> None:
     if used := [key for key in _EXTERNAL if any(each.get(key) for each in entries)]:
         raise BadKubeconfig(
-            f"{what} uses {', '.join(used)}: only credentials inside it are accepted"
-            " (certificate-authority-data, client-certificate-data, client-key-data, password, token, username)"
+            f"{what} uses {', '.join(used)}: only embedded credentials are accepted (certificate-authority-data,"
+            " client-certificate-data, client-key-data, password, token, username)"
         )
 
 
@@ -211,7 +213,7 @@ def _transport(cluster: Fields, user: Fields, folder: Path) -> Transport:
 
 def _server(value: str) -> URL:
     if "@" in value:
-        raise _Unusable("server contains a login, which belongs under 'users'")
+        raise _Unusable("server contains credentials, which belong under 'users'")
     with suppress(ValueError):
         url = URL(value if "://" in value else f"https://{value}")
         if url.scheme in ("http", "https") and re.fullmatch(r"([\w:-]{1,63}(\.|$))+", url.host or ""):
@@ -278,13 +280,13 @@ def _tls(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, s
         else:
             context.load_default_certs()
     except ssl.SSLError:
-        raise _Unusable("certificate-authority holds no certificate") from None
+        raise _Unusable("certificate-authority contains no certificate") from None
     if certificate:
         try:
             with nameless(certificate + (key or b"")) as file:
                 context.load_cert_chain(file)
         except ssl.SSLError:
-            raise _Unusable("client-certificate and client-key are not a certificate and its key") from None
+            raise _Unusable("client-certificate and client-key are not a valid key pair") from None
     # The digest covers the system's authorities if they are used, so that a renewal notices their change too.
     made_from = (authority or context.get_ca_certs(binary_form=True), certificate, context.verify_mode)
     return context, hashlib.sha256(repr(made_from).encode()).hexdigest()
@@ -325,4 +327,4 @@ async def _provided_token(user: Fields) -> str:
         return str(configuration.api_key["BearerToken"])
     except Exception as error:  # other texts may quote the provider's response
         cause = str(error) if isinstance(error, ConfigException | OSError) else "it returned no credentials"
-        raise _Unusable(f"the login by auth-provider failed ({cause})") from None
+        raise _Unusable(f"authentication with auth-provider failed ({cause})") from None

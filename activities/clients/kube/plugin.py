@@ -107,7 +107,7 @@ async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *
             try:
                 shared.credentials = _credentials(plugin, await _run(plugin, cluster, person=person))
             except PluginFailed as error:
-                raise PluginFailed(f"the login by {plugin.command} failed ({error})") from None
+                raise PluginFailed(f"authentication with {plugin.command} failed ({error})") from None
         return shared.credentials
 
 
@@ -135,7 +135,9 @@ async def _run(plugin: _Exec, cluster: dict[str, Any] | None, *, person: bool) -
         async with asyncio.timeout(None if attended else UNATTENDED_SECONDS):
             output, _ = await process.communicate()
     except TimeoutError:
-        raise PluginFailed(f"it did not end within {UNATTENDED_SECONDS:g} s, and no terminal can answer it") from None
+        raise PluginFailed(
+            f"it did not exit within {UNATTENDED_SECONDS:g} s, and there is no terminal for interactive input"
+        ) from None
     finally:
         if process.returncode is None:
             with suppress(ProcessLookupError):
@@ -172,7 +174,7 @@ async def _start(
     except OSError as error:
         raise PluginFailed(f"it cannot be started: {error.strerror}") from None
     except ValueError:
-        raise PluginFailed("its args or env have a character that a program cannot receive") from None
+        raise PluginFailed("its args or env contain a character that cannot be passed to a process") from None
 
 
 @contextmanager
@@ -198,10 +200,10 @@ def _credentials(plugin: _Exec, output: bytes) -> Credentials:
     except ValidationError:
         raise PluginFailed("its output is not an ExecCredential with a status") from None
     if answer.api_version != plugin.api_version:
-        raise PluginFailed(f"its output does not have the apiVersion {plugin.api_version}, which exec names")
+        raise PluginFailed(f"its output does not have the apiVersion {plugin.api_version}, which exec specifies")
     status = answer.status
     if bool(status.client_certificate_data) != bool(status.client_key_data):
-        raise PluginFailed("it returned only one of certificate and key")
+        raise PluginFailed("it returned a certificate or a key, but not both")
     returned = {
         "token": status.token,
         "client-certificate-data": status.client_certificate_data,

@@ -31,8 +31,8 @@ _log = logging.getLogger(__name__)
 class Cause(enum.Enum):
     """Why a transport is replaced. The values are for the log."""
 
-    REJECTED = "the login was refused"
-    EXPIRED = "the login has expired"
+    REJECTED = "authentication failed"
+    EXPIRED = "authentication has expired"
     UNTRUSTED = "the TLS handshake failed"
 
 
@@ -93,7 +93,10 @@ class Renewal:
         if renewed.server != self.transport.server:
             # A step must not read from one cluster and then write to another.
             _log.warning(
-                "%s%s, and the kubeconfig now names another server, %s", cause.value, self._where, renewed.server
+                "%s%s, and the kubeconfig now points to a different server, %s",
+                cause.value,
+                self._where,
+                renewed.server,
             )
             return
         if renewed.is_like(self.transport):  # its open connections may still work

@@ -34,7 +34,7 @@ def parsed(data: bytes) -> dict[str, Any] | None:
 
 
 def unreadable(context: str, status: int) -> ClusterError:
-    return ClusterError(context, status, "Unreadable", "the response is not that of a Kubernetes API server")
+    return ClusterError(context, status, "Unreadable", "the response is not from a Kubernetes API server")
 
 
 def error_of(context: str, status: int, data: bytes) -> ClusterError:
@@ -42,7 +42,9 @@ def error_of(context: str, status: int, data: bytes) -> ClusterError:
     body = parsed(data)
     if body is None or body.get("kind") != "Status":
         if status == 404:
-            return NotServed(context, status, "NotServed", "the API server does not serve this kind; is its CRD there?")
+            return NotServed(
+                context, status, "NotServed", "the API server does not serve this kind; is its CRD installed?"
+            )
         if status == 429:
             return ClusterError(context, status, "TooManyRequests", "")
         return unreadable(context, status)
@@ -54,7 +56,7 @@ def error_of(context: str, status: int, data: bytes) -> ClusterError:
         return NotServed(context, status, "NotServed", message)
     if any(cause.get("field") == "metadata.uid" for cause in details.get("causes") or []):
         # If the object was re-created, the server rejects the apply as a change of uid, possibly among other causes.
-        return Conflict(context, 409, "Conflict", "another object has the name")
+        return Conflict(context, 409, "Conflict", "the object was replaced by another with the same name")
     if status == 409:
         return Conflict(context, status, reason, message)
     return ClusterError(context, status, reason, message)

@@ -98,11 +98,11 @@ class Transport:
         where = self.server + (f" through the proxy {self.proxy.origin()}" if self.proxy else "")
         match error:
             case aiohttp.ClientHttpProxyError():
-                cause = f"the proxy answered {error.status}; list the server in NO_PROXY if it needs no proxy"
+                cause = f"the proxy returned HTTP {error.status}; list the server in NO_PROXY if it needs no proxy"
             case aiohttp.ClientResponseError():
-                cause = "the response is not that of an API server"
+                cause = "the response is not from an API server"
             case aiohttp.ClientConnectorCertificateError():
-                cause = f"its certificate is not accepted ({getattr(error.certificate_error, 'verify_message', '')})"
+                cause = f"certificate verification failed ({getattr(error.certificate_error, 'verify_message', '')})"
             case aiohttp.ClientConnectorError(os_error=ssl.SSLError() | socket.gaierror()):
                 cause = str(error.strerror)
             case aiohttp.ClientConnectorError():
