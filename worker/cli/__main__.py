@@ -26,14 +26,19 @@ from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 PROGRAM = "c5c3-orders"
 _ORDER = f"ORDER is {arguments.FORMS}."
 _FILES = (
-    Option(["-f", "--filename"], multiple=True, metavar="PATH", help="The orders in a file, a folder, or -."),
-    Option(["-R", "--recursive"], is_flag=True, help="Also read the subfolders of -f."),
+    Option(
+        ["-f", "--filename"],
+        multiple=True,
+        metavar="PATH",
+        help="Select the orders in a file, a directory, or - (stdin).",
+    ),
+    Option(["-R", "--recursive"], is_flag=True, help="Read the directories in -f recursively."),
 )
 _OPERATOR_NAMESPACE = Option(
-    ["--operator-namespace"], metavar="NAME", help="The product's namespace. Default: c5c3-system."
+    ["--operator-namespace"], metavar="NAME", help="The operator's namespace. Default: c5c3-system."
 )
 _SELECTION = (
-    Option(["-A", "--all-namespaces"], is_flag=True, help="Orders in all namespaces."),
+    Option(["-A", "--all-namespaces"], is_flag=True, help="Select orders in all namespaces."),
     Option(["-l", "--selector"], multiple=True, metavar="LABELS", help="Only orders with these labels, as in kubectl."),
     Option(["--plane"], metavar="[NAMESPACE/]NAME", help="Only orders of this ControlPlane."),
 )
@@ -88,7 +93,7 @@ def _program(name: str, package: str, text: str) -> click.Command:
 @click.command("completion")
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 def _completion(shell: str) -> None:
-    """Print the script for a shell's tab completion.
+    """Print the tab completion script for a shell.
 
     \b
     ~/.bashrc:                   source <(c5c3-orders completion bash)
@@ -103,7 +108,7 @@ def _completion(shell: str) -> None:
 @click.command("version", params=[output()])
 @click.option("--client", is_flag=True, expose_value=False, hidden=True)
 def _version(output: str = "text") -> None:
-    """Print the version of this command line."""
+    """Print the CLI version."""
     from worker.runtime.release import version
 
     forms = {"text": f"{PROGRAM} {version()}", "json": json.dumps({"version": version()})}
@@ -118,19 +123,19 @@ def _version_option(ctx: Context, _: Parameter, wanted: bool) -> None:
 
 _FOR_TENANTS = (
     new,
-    _list("list", "List the orders of all namespaces and clusters, and the served planes.", in_context=False),
-    _list("get", "Like list, but in the namespace of the kubeconfig's context.", in_context=True),
-    _on_order("explain", "Show an order's conditions, remedy, children and steps."),
-    _on_order("describe", "The same as explain."),
+    _list("list", "List orders in all namespaces and clusters, and managed ControlPlanes.", in_context=False),
+    _list("get", "Like list, but defaults to the current namespace.", in_context=True),
+    _on_order("explain", "Show an order's conditions, suggested fixes, children and steps."),
+    _on_order("describe", "Alias for explain."),
     Verb(
         "wait",
-        f"Wait until orders are Ready or deleted.\n\n{_ORDER} With --all, -A, -l or --plane, name kinds or nothing."
-        " -n alone means all orders of that namespace.",
+        f"Wait until orders are Ready or deleted.\n\n{_ORDER} With --all, -A, -l or --plane, you can specify kinds but"
+        " not names. -n alone selects all orders in that namespace.",
         [
             _positional("[ORDER...]"),
             *PLACE,
             *_FILES,
-            Option(["--all", "everything"], is_flag=True, help="All orders of the namespace."),
+            Option(["--all", "everything"], is_flag=True, help="Select all orders in the namespace."),
             *_SELECTION,
             Option(
                 ["--for", "goal"],
@@ -146,14 +151,14 @@ _FOR_TENANTS = (
     ),
     Verb(
         "credentials",
-        "Print one key of an order's delivered Secret, with your own rights."
-        f"\n\n{_ORDER} The default KEY is clouds.yaml, transport_url or url.",
+        f"Print one key of an order's Secret, using your own permissions.\n\n{_ORDER} The default KEY is clouds.yaml,"
+        " transport_url or url.",
         [_positional("ORDER [KEY]", required=True), *PLACE],
         resolve.order_and_key,
     ),
     _on_order(
         "resync",
-        "Reconcile an order now, ask Keystone for changes by hand, and show the result.",
+        "Reconcile an order now, check Keystone for drift, and show the result.",
         verbs.duration("--timeout", "2m", "How long to wait, such as 30s or 5m."),
         Option(["--no-wait"], is_flag=True, help="Do not wait for the result."),
     ),
@@ -161,11 +166,15 @@ _FOR_TENANTS = (
         "rotate",
         "Replace an order's credential.",
         TIMEOUT,
-        Option(["--now"], is_flag=True, help="After a leak: end all older credentials at once, and wait for that."),
+        Option(
+            ["--now"],
+            is_flag=True,
+            help="After a leak: revoke all older credentials immediately, and wait for the revocation.",
+        ),
         default_kind=KEYSTONE_SERVICE.kind,
     ),
     _on_order("refresh", "Fetch a new credential for a MariaDBDatabase.", TIMEOUT, default_kind=MARIADB_DATABASE.kind),
-    _on_order("pause", "Stop all writes for an order, including its deletion."),
+    _on_order("pause", "Pause reconciliation of an order, including its deletion."),
     _on_order("unpause", "Resume a paused order."),
 )
 _FOR_PLATFORM_TEAMS = (
@@ -173,17 +182,17 @@ _FOR_PLATFORM_TEAMS = (
     plane,
     Verb(
         "revoke",
-        "End the access that a namespace has ordered, and refuse its orders. It deletes no data.\n\nFor the platform"
-        " team. The exit code is 1 unless all of that access has ended or, with --undo, is back.",
+        "Revoke all access provisioned for a namespace, and reject its orders. No data is deleted.\n\nFor the platform"
+        " team. Exits with code 1 unless all of that access is revoked or, with --undo, restored.",
         [
             Argument(["tenant"], metavar="NAMESPACE[@CLUSTER]"),
             Option(["--cluster"], metavar="NAME", help="The namespace's target cluster. Default: management."),
             Option(
                 ["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane, and others in its namespace."
             ),
-            Option(["--disable-projects"], is_flag=True, help="Also disable the projects that its orders have made."),
-            Option(["--undo"], is_flag=True, help="Give the access back, with new credentials."),
-            Option(["-y", "--yes"], is_flag=True, help="Do not ask."),
+            Option(["--disable-projects"], is_flag=True, help="Also disable the projects that its orders created."),
+            Option(["--undo"], is_flag=True, help="Restore access, with new credentials."),
+            Option(["-y", "--yes"], is_flag=True, help="Skip the confirmation prompt."),
             verbs.duration("--timeout", "5m", "How long to wait for the result."),
             output(),
         ],
@@ -191,26 +200,37 @@ _FOR_PLATFORM_TEAMS = (
     ),
     Verb(
         "doctor",
-        "Check the installation and suggest remedies. Read-only.\n\n-o wide also lists the checks that have passed.",
+        "Check the installation and suggest fixes. Read-only.\n\n-o wide also lists the checks that have passed.",
         [
             _OPERATOR_NAMESPACE,
             Option(
-                ["--service-account"], metavar="NAME", default="", help="Its ServiceAccount. Default: c5c3-operator."
+                ["--service-account"],
+                metavar="NAME",
+                default="",
+                help="The operator's ServiceAccount. Default: c5c3-operator.",
             ),
-            verbs.namespace("For a tenant: the namespace to check. Default: that of the kubeconfig's context."),
-            verbs.duration("--stuck-after", "10m", "How long a deletion may take."),
+            verbs.namespace("For tenants: the namespace to check. Default: the current namespace."),
+            verbs.duration("--stuck-after", "10m", "Report a deletion as stuck after this long."),
             output("wide"),
         ],
     ),
     selftest,
     Verb(
         "audit",
-        "Compare Keystone and OpenBao with the orders. Neither is changed.\n\nOpenBao is reached as `bao` reaches it,"
-        " by BAO_ADDR and BAO_TOKEN. The exit code is 1 after a finding or an error.",
+        "Compare Keystone and OpenBao with the orders. Neither is changed.\n\nLike `bao`, this command connects to"
+        " OpenBao using BAO_ADDR and BAO_TOKEN. Exits with code 1 if there is a finding or an error.",
         [
             Option(["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane."),
-            Option(["--os-cloud"], metavar="NAME", help="An admin's cloud in clouds.yaml. Default: the plane's login."),
-            Option(["--resync", "with_resync"], is_flag=True, help="Have the orders report their findings."),
+            Option(
+                ["--os-cloud"],
+                metavar="NAME",
+                help="A clouds.yaml entry with admin credentials. Default: the ControlPlane's admin credential.",
+            ),
+            Option(
+                ["--resync", "with_resync"],
+                is_flag=True,
+                help="Resync orders with findings, so that their status reports them.",
+            ),
             Option(
                 ["--accept-role", "accepted_roles"],
                 multiple=True,
@@ -221,17 +241,18 @@ _FOR_PLATFORM_TEAMS = (
                 ["--accept-trustee", "accepted_trustees"],
                 multiple=True,
                 metavar="USER",
-                help="The name or id of a user who may be given trusts, such as heat. Repeatable.",
+                help="The name or ID of a user who may be given trusts, such as heat. Repeatable.",
             ),
             output(),
         ],
     ),
     Verb(
         "after-restore",
-        "Prepare a restored cluster, so that K-ORC undoes no change in Keystone.\n\nRun it while K-ORC and c5c3-orders"
-        " are stopped. The orders then replace their credentials. The exit code is 1 if an object is not prepared.",
+        "Prepare a restored cluster, so that K-ORC does not revert changes in Keystone.\n\nRun this while K-ORC and"
+        " c5c3-orders are stopped. Once they are started, the orders get new credentials. Exits with code 1 if an"
+        " object could not be prepared.",
         [
-            Option(["--dry-run"], is_flag=True, help="Show the result, and write nothing."),
+            Option(["--dry-run"], is_flag=True, help="Show the changes without applying them."),
             Option(["--keep-passwords"], is_flag=True, help="Keep the restored passwords, which may be outdated."),
             _OPERATOR_NAMESPACE,
             output(),
@@ -240,20 +261,27 @@ _FOR_PLATFORM_TEAMS = (
     _program("openbao", "deploy.openbao", "Prepare OpenBao's mounts, roles and policies."),
 )
 _PROGRAMS = (
-    _program("run", "watcher.standalone", "Run worker, watcher and a Temporal of their own, in one command."),
+    _program("run", "watcher.standalone", "Run the worker, the watcher and a built-in Temporal server."),
     _program("worker", "worker", "Run the worker, which reconciles orders."),
     _program("watcher", "watcher", "Run the watcher, which signals changes to the workflows."),
 )
 _OTHERS = (
-    click.Command("files", callback=lambda: click.echo(FILES), help="Print the folder with docs/ and deploy/."),
+    click.Command(
+        "files", callback=lambda: click.echo(FILES), help="Print the directory that contains docs/ and deploy/."
+    ),
     _completion,
     _version,
 )
 
 main = MainGroup(
     PROGRAM,
-    {"For tenants": _FOR_TENANTS, "For platform teams": _FOR_PLATFORM_TEAMS, "Programs": _PROGRAMS, "Other": _OTHERS},
-    help="Inspect, repair and serve the orders of an OpenStack control plane.",
+    {
+        "For tenants": _FOR_TENANTS,
+        "For platform teams": _FOR_PLATFORM_TEAMS,
+        "Operator components": _PROGRAMS,
+        "Other": _OTHERS,
+    },
+    help="Inspect and manage self-service OpenStack orders, and run the operator.",
     epilog="\b\nExamples:\n  c5c3-orders wait -f tenant.yaml"
     "\n  c5c3-orders list -n team-a --not-ready\n  c5c3-orders explain keystoneproject/reporting -n team-a"
     "\n\n\b\nShort names of kinds:\n"

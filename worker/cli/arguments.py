@@ -94,7 +94,7 @@ class ProjectName(NamedTuple):
     id: str = ""
 
     def __str__(self) -> str:
-        return f"{self.name!r} of domain {self.domain!r}"
+        return f"{self.name!r} in domain {self.domain!r}"
 
 
 class Assignment(NamedTuple):
@@ -141,7 +141,7 @@ def kind(known: Sequence[Kind], text: str) -> str:
     near = containing or difflib.get_close_matches(word, spellings)
     hint = f" Did you mean {spellings[near[0]]}?" if near else ""
     names = ", ".join(other.kind for other in known)
-    raise click.UsageError(f"{text!r} is not a kind of order.{hint} The kinds are {names}.")
+    raise click.UsageError(f"{text!r} is not a kind of order.{hint} Valid kinds: {names}.")
 
 
 def kinds_of(known: Sequence[Kind], text: str) -> frozenset[str]:
@@ -196,12 +196,12 @@ def order(
         parts = list(args)
     place = _PLACE.fullmatch(parts[1]) if len(parts) == 2 else None
     if place is None:
-        raise click.UsageError(f"{' '.join(args)!r} does not name one order. Write {FORMS}.")
+        raise click.UsageError(f"{' '.join(args)!r} does not identify a single order. Use {FORMS}.")
 
     kind_name = kind(known, parts[0])
     its_namespace = agreed("namespace", place["namespace"], namespace_flag) or context_namespace()
     if not its_namespace and not any_namespace:
-        raise click.UsageError(f"{kind_name} {place['name']!r} lacks the namespace. Add -n NAMESPACE.")
+        raise click.UsageError(f"No namespace specified for {kind_name} {place['name']!r}. Add -n NAMESPACE.")
     cluster = agreed("cluster", place["cluster"], cluster_flag)
     if cluster == MANAGEMENT:
         cluster = ""  # as in a workflow id
@@ -243,7 +243,7 @@ def _kind_and_place(
     # The argument is incomplete. What remains is to choose the error.
     if is_kind or difflib.get_close_matches(first, _spellings(known)):
         return parts  # `order` reports the misspelt kind, the missing name or the missing namespace
-    raise click.UsageError(f"{word!r} lacks the kind. Write {FORMS}.")
+    raise click.UsageError(f"No kind specified in {word!r}. Use {FORMS}.")
 
 
 def agreed(option: str, argument: str | None, flag: str | None) -> str:
@@ -259,14 +259,17 @@ def agreed(option: str, argument: str | None, flag: str | None) -> str:
 def namespace(text: str) -> str:
     """Validates a namespace, because it becomes part of a request's path."""
     if text and not re.fullmatch("[a-z0-9]([-a-z0-9]*[a-z0-9])?", text):
-        raise click.UsageError(f"{text!r} is not a namespace. A namespace has lower-case letters, digits and '-'.")
+        raise click.UsageError(f"{text!r} is not a valid namespace. Use lowercase letters, digits and '-'.")
     return text
 
 
 def object_name(text: str) -> str:
     """Validates the name of a namespace or a plane. It has at most 63 characters, because labels carry it."""
     if len(text) > 63 or not re.fullmatch("[a-z0-9]([-a-z0-9]*[a-z0-9])?", text):
-        raise click.BadParameter(f"{text!r} is not a name of at most 63 lower-case letters, digits and inner '-'.")
+        raise click.BadParameter(
+            f"{text!r} is not a valid name. Use at most 63 lowercase letters, digits and '-', with no '-' at the start"
+            " or end."
+        )
     return text
 
 
@@ -275,7 +278,7 @@ def assignment(text: str) -> Assignment:
     place, _, roles = text.partition("=")
     name, _, cluster = place.strip().partition("@")
     if cluster and not re.fullmatch("[a-z0-9]([-a-z0-9.]*[a-z0-9])?", cluster):
-        raise click.BadParameter(f"{cluster!r} is not the name of a cluster.")
+        raise click.BadParameter(f"{cluster!r} is not a valid cluster name.")
     if not re.fullmatch("[-a-z0-9]+", name):
         raise click.BadParameter(f"{text!r} is not NAMESPACE or NAMESPACE=ROLE,ROLE, as in books=member,reader.")
     role_names = tuple(filter(None, map(str.strip, roles.split(","))))
@@ -293,13 +296,13 @@ def group_name(text: str) -> GroupName:
 def keystone_name(text: str) -> str:
     """Validates the name of a project or domain. An empty one, as from an unset variable, must not mean "none"."""
     if not 0 < len(text.strip()) <= 64:
-        raise click.BadParameter(f"{text!r} is not a name of 1 to 64 characters.")
+        raise click.BadParameter(f"{text!r} must have 1 to 64 characters.")
     return text.strip()
 
 
 def project_id(text: str) -> str:
     if not re.fullmatch("[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}", text):
-        raise click.BadParameter(f"{text!r} is not a UUID in lower case. K-ORC can use no other id.")
+        raise click.BadParameter(f"{text!r} is not a lowercase UUID. K-ORC does not support other ID formats.")
     return text
 
 

@@ -29,7 +29,7 @@ async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
     chosen = key or next((name for name in MAIN_KEYS if name in data), "")
     keys = ", ".join(sorted(data))
     if not chosen:
-        raise NotDone(f"name a key after {ref.workflow_id}. Its Secret has {keys}", 2)
+        raise NotDone(f"specify a key after {ref.workflow_id}. Available keys: {keys}", 2)
     if chosen not in data:
         raise NotDone(f"the Secret of {ref.workflow_id} has no key {chosen!r}, only {keys}")
     value = base64.b64decode(data[chosen])
@@ -38,7 +38,7 @@ async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
     sys.stdout.buffer.write(value)
     sys.stdout.flush()
     if chosen == "clouds.yaml" and "cacert" in data and sys.stderr.isatty():
-        complain("Keystone has a CA of its own. Save the key cacert too, and name that file in OS_CACERT")
+        complain("Keystone uses a private CA. Also save the key cacert to a file, and set OS_CACERT to its path")
     return 0
 
 
@@ -48,20 +48,22 @@ async def delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
     name = delivered_name(ref)
     if not _delivers(kind, ref, name):
         others = ", ".join(other.name for other in reach.registry if _delivers(other, ref, name))
-        raise NotDone(f"a {ref.kind} delivers no Secret. These kinds do: {others}", 2)
+        raise NotDone(f"a {ref.kind} does not deliver a Secret. These kinds do: {others}", 2)
     if ref.cluster:
-        remedy = f"leave {ref.cluster} out, and name your own login to that cluster with --context or --kubeconfig"
-        raise NotDone(f"credentials are read with your own rights, not with those of a registration: {remedy}", 2)
+        remedy = f"omit {ref.cluster}, and connect to that cluster directly with --context or --kubeconfig"
+        raise NotDone(
+            f"credentials are read with your own permissions, not through a cluster registration: {remedy}", 2
+        )
     cluster = await lookup.home(reach, ref)
     order = orders.order_of(kind.resource, MANAGEMENT, await lookup.existing(reach, cluster, ref))
     try:
         secret = await cluster.get(SECRET, ref.namespace, name)
     except ClusterError as error:
         if forbidden(error):
-            raise NotDone(f"you may not read the Secret {ref.namespace}/{name}") from None
+            raise NotDone(f"you do not have permission to read the Secret {ref.namespace}/{name}") from None
         raise
     if secret is None or not secret.get("data") or not _is_own(kind, ref, order.uid, secret):
-        raise NotDone(f"{ref.workflow_id} has delivered no Secret ({order.cause})")
+        raise NotDone(f"{ref.workflow_id} has not delivered a Secret ({order.cause})")
     if not order.ready:
         complain(f"warning: {ref.workflow_id} is not Ready, so the credential may not work ({order.cause})")
     return dict(secret["data"])

@@ -31,7 +31,7 @@ async def connect(kubeconfig: Path | None, context: str | None, *, person: bool 
     if merged(paths):
         return await connect_trusted(lambda: merged(paths) or {}, context, "the kubeconfig", Path(), person=person)
     if kubeconfig or context or "KUBERNETES_SERVICE_HOST" not in os.environ:
-        raise BadKubeconfig(f"there is no kubeconfig {paths}: name one with --kubeconfig or KUBECONFIG")
+        raise BadKubeconfig(f"there is no kubeconfig {paths}: specify one with --kubeconfig or KUBECONFIG")
     return await connect_management(None)
 
 

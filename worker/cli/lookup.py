@@ -33,12 +33,12 @@ async def home(reach: Reach, ref: OrderRef) -> Cluster:
         if not forbidden(error):
             raise
         raise NotDone(
-            f"you may not use the registration of {ref.cluster}: leave {ref.cluster} out, and name your own login to"
-            " that cluster with --context or --kubeconfig"
+            f"you do not have permission to read the registration of cluster {ref.cluster}: omit {ref.cluster}, and"
+            " connect to that cluster directly with --context or --kubeconfig"
         ) from None
     if served != orders.EVERYWHERE and ref.namespace not in served:
         named = ", ".join(map(str, served))
-        raise NotDone(f"{ref.key}: cluster {ref.cluster} is registered for orders in {named} alone")
+        raise NotDone(f"{ref.key}: cluster {ref.cluster} is registered only for orders in {named}")
     return await clusters.get(ref.cluster)
 
 

@@ -29,17 +29,17 @@ from workflows.reconcile.conditions import PAUSED, READY
 from workflows.reconcile.order import TURN_SECONDS, OrderRef, finalizer, plane_of
 from workflows.reconcile.verdict import cut
 
-_NO_STATUS = "no status yet; if it stays so, c5c3-orders does not run or does not watch this namespace"
-_AWAITS_TURN = "no status yet; the orders that it refers to are served first"
+_NO_STATUS = "no status yet; if this persists, the operator is not running or is not watching this namespace"
+_AWAITS_TURN = "no status yet; the orders that it refers to are reconciled first"
 _LATE_TURN = (
-    "no status yet; unless the orders that it refers to are still being served, c5c3-orders does not run or does not"
-    " watch this namespace"
+    "no status yet; either the orders that it refers to are still being reconciled, or the operator is not running or"
+    " is not watching this namespace"
 )
 _SIGNAL_DELAY = timedelta(seconds=20)
 _USUAL_TURN = timedelta(minutes=1) + _SIGNAL_DELAY
 """Within this time of its creation, an order that refers to others has its run, unless the worker is very busy."""
 _LONGEST_TURN = timedelta(seconds=TURN_SECONDS) + _SIGNAL_DELAY
-_NOT_SERVED = f"no operator reports on it; its namespace has to be served ({settings.SERVE})"
+_NOT_SERVED = f"no operator has reported a status; add its namespace to the managed namespaces ({settings.SERVE})"
 TARGETS = "registered target clusters"
 EVERYWHERE: tuple[str | None, ...] = (None,)
 """All namespaces of a cluster, which one list without a namespace covers."""
@@ -190,7 +190,7 @@ async def sources(
         except ClusterError as error:
             unread.append(unread_of(MANAGEMENT, TARGETS, error))
     if MANAGEMENT in names[1:]:
-        text = f"the name {MANAGEMENT} means the management cluster here; register the target under another name"
+        text = f"the name {MANAGEMENT} is reserved for the management cluster; register the target under another name"
         unread.append(Unread(cluster=MANAGEMENT, what="the target cluster of this name", error=text))
 
     async def sources_on(name: str) -> list[OrderSource]:
@@ -261,7 +261,7 @@ async def served_in(clusters: Clusters, name: str) -> tuple[str | None, ...]:
 
 async def with_known_clusters(clusters: Clusters, error: Unregistered) -> str:
     with suppress(ClusterError):
-        return f"{error}. The clusters are {', '.join([MANAGEMENT, *await clusters.registered()])}"
+        return f"{error}. Known clusters: {', '.join([MANAGEMENT, *await clusters.registered()])}"
     return str(error)
 
 
@@ -346,7 +346,7 @@ def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is
     if not is_deleting:
         return ready.reason, ready.message
     if ready.status == "True":
-        return "Deleting", "The deletion is requested, and no obstacle is reported yet."
+        return "Deleting", "Deletion was requested, and nothing has been reported as blocking it yet."
     return "Deleting", ready.message
 
 

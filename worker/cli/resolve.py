@@ -26,7 +26,7 @@ def order_and_key(ctx: Context) -> None:
     args = ctx.params["args"]
     length = 1 if arguments.is_whole_order(args[0]) else 2
     if len(args) > length + 1:
-        raise click.UsageError("Name one order and at most one key.")
+        raise click.UsageError("Specify one order and at most one key.")
     ctx.params["args"] = args[:length]
     ctx.params["key"] = "".join(args[length:])
     one_order("", ctx)
@@ -43,7 +43,7 @@ def listed(ctx: Context, *, in_context: bool) -> None:
     selection = _selection(ctx, "all", in_context=in_context)
     known = verbs.kinds(ctx)
     if files and (args or kind):
-        raise click.UsageError("--filename excludes KIND and ORDER.")
+        raise click.UsageError("--filename cannot be used with KIND or ORDER.")
     if files:
         orders = _in_files(ctx, files, recursive, namespace, cluster)
     elif arguments.names_orders(args):
@@ -57,7 +57,7 @@ def listed(ctx: Context, *, in_context: bool) -> None:
         return
     places = {(order.namespace, order.cluster) for order in orders}
     if len(places) > 1:
-        raise click.UsageError("The orders are in different namespaces or clusters. List them one place at a time.")
+        raise click.UsageError("The orders are in different namespaces or clusters. List them separately.")
     ctx.params["selection"] = selection._replace(
         kinds=frozenset(order.kind for order in orders),
         names=frozenset((order.kind, order.name) for order in orders),
@@ -75,20 +75,20 @@ def awaited(ctx: Context) -> None:
     if namespace and not (args or files):
         selects = True
     if files and (args or selects):
-        raise click.UsageError("--filename excludes ORDER, --all, --all-namespaces, --selector and --plane.")
+        raise click.UsageError("--filename cannot be used with ORDER, --all, --all-namespaces, --selector or --plane.")
     if files:
         ctx.params["named"] = _in_files(ctx, files, recursive, namespace, cluster)
     elif selects:
         if arguments.names_orders(args):
-            raise click.UsageError("--all, --all-namespaces, --selector and --plane take kinds, and no names.")
+            raise click.UsageError("--all, --all-namespaces, --selector and --plane accept kinds, but not names.")
         if not (selection.namespace or is_everywhere):
-            raise click.UsageError("The orders lack the namespace. Add -n NAMESPACE, or -A for all namespaces.")
+            raise click.UsageError("No namespace specified. Add -n NAMESPACE, or -A for all namespaces.")
         ctx.params["named"] = selection._replace(kinds=arguments.kinds_of(verbs.kinds(ctx), "".join(args)))
     elif args:
         orders = [_order(ctx, of_order, namespace, cluster) for of_order in arguments.each_order(args)]
         ctx.params["named"] = orders if len(orders) > 1 else orders[0]
     else:
-        raise click.UsageError("Name an ORDER, a file with -f, or a whole namespace with -n NAMESPACE or --all.")
+        raise click.UsageError("Specify an ORDER, a file with -f, or a whole namespace with -n NAMESPACE or --all.")
 
 
 def tenant(ctx: Context) -> None:
@@ -99,9 +99,11 @@ def tenant(ctx: Context) -> None:
     # An empty variable in a script, as in `shop@$CLUSTER`, must not select the management cluster.
     meant_a_cluster = "@" in typed or ctx.params["cluster"] is not None
     if not namespace or (meant_a_cluster and not cluster):
-        raise click.UsageError("The name of the namespace or of the cluster is empty.")
+        raise click.UsageError("The namespace or cluster name is empty.")
     if ctx.params["undo"] and ctx.params["disable_projects"]:
-        raise click.UsageError("--undo and --disable-projects exclude each other. --undo enables the projects too.")
+        raise click.UsageError(
+            "--undo and --disable-projects are mutually exclusive. --undo also re-enables the projects."
+        )
     ctx.params["namespace"] = arguments.namespace(namespace)
     ctx.params["cluster"] = "" if cluster == MANAGEMENT else cluster
 
@@ -118,7 +120,7 @@ def _selection(ctx: Context, default_cluster: str, *, in_context: bool) -> Selec
         ctx.params.pop, ("namespace", "all_namespaces", "cluster", "selector", "plane")
     )
     if namespace and is_everywhere:
-        raise click.UsageError("--namespace and --all-namespaces exclude each other.")
+        raise click.UsageError("--namespace and --all-namespaces are mutually exclusive.")
     if in_context and not (namespace or is_everywhere):
         namespace = verbs.context_namespace(ctx)
     return Selection(

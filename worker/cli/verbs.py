@@ -75,7 +75,7 @@ class MainGroup(OrderedGroup):
 
     def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
         if args[0] in _OF_KUBECTL and not ctx.resilient_parsing:
-            ctx.fail(f"No such command {args[0]!r}. Orders are written with kubectl: kubectl {args[0]} --help")
+            ctx.fail(f"No such command {args[0]!r}. Use kubectl to change orders: kubectl {args[0]} --help")
         if args[0] == "resume" and not ctx.resilient_parsing:
             ctx.fail("No such command 'resume'. Did you mean 'unpause'?")
         if args[0] == "help":
@@ -187,9 +187,9 @@ CLUSTER = (
         ["--kubeconfig"],
         type=click.Path(path_type=Path, dir_okay=False),
         envvar="C5C3_KUBECONFIG",
-        help="Default: KUBECONFIG, or ~/.kube/config.",
+        help="The kubeconfig file. Default: KUBECONFIG, or ~/.kube/config.",
     ),
-    Option(["--context"], metavar="NAME", help="The kubeconfig's context of the management cluster."),
+    Option(["--context"], metavar="NAME", help="The kubeconfig context for the management cluster."),
 )
 COMMON = (
     *CLUSTER,
@@ -197,19 +197,24 @@ COMMON = (
         ["--temporal-address"],
         metavar="HOST:PORT",
         envvar=["C5C3_TEMPORAL_ADDRESS", "TEMPORAL_ADDRESS"],
-        help="Default: TEMPORAL_ADDRESS, or localhost:7233.",
+        help="The Temporal server. Default: TEMPORAL_ADDRESS, or localhost:7233.",
     ),
     Option(
         ["--temporal-namespace"],
         metavar="NAME",
         envvar=["C5C3_TEMPORAL_NAMESPACE", "TEMPORAL_NAMESPACE"],
-        help="Default: TEMPORAL_NAMESPACE, or 'default'.",
+        help="The Temporal namespace. Default: TEMPORAL_NAMESPACE, or 'default'.",
     ),
-    Option(["--temporal-ui"], metavar="URL", envvar="TEMPORAL_UI", help="For links. Default: TEMPORAL_UI."),
+    Option(
+        ["--temporal-ui"],
+        metavar="URL",
+        envvar="TEMPORAL_UI",
+        help="The Temporal UI URL, for links. Default: TEMPORAL_UI.",
+    ),
     Option(["--task-queue"], metavar="NAME", help="The workers' task queue. Default: c5c3-orders."),
 )
 PLACE = (
-    namespace("The order's namespace. Default: that of the kubeconfig's context."),
+    namespace("The order's namespace. Default: the current namespace."),
     Option(["--cluster"], metavar="NAME", help="The order's target cluster. Default: management."),
 )
 TIMEOUT = duration("--timeout", "60s", "How long to wait, such as 30s or 5m.")

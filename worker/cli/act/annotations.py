@@ -90,7 +90,7 @@ class Subject:
             return False
         except ClusterError as error:
             if forbidden(error) and self.kind.resource in (KEYSTONE_SERVICE, CREDENTIAL_ROTATION):
-                error.args = (f"{error}. A {self.ref.kind} needs the role c5c3-orders-services-edit",)
+                error.args = (f"{error}. Changing a {self.ref.kind} requires the role c5c3-orders-services-edit",)
             raise
         return True
 
@@ -135,12 +135,12 @@ class Subject:
     def unanswered(self, seconds: float) -> str:
         """Returns the error after a timeout. It names no cause, because a Ready order reports a failed step late."""
         name = self.ref.workflow_id
-        fact = f"{name} has not confirmed the request within {seconds:g} s, and the request stays on the order"
+        fact = f"{name} has not confirmed the request within {seconds:g} s, and the request remains pending"
         if not self.order.ready:
             return f"{fact}. It reports {self.order.cause}"
         return (
-            f"{fact}. Either a step keeps failing, which `c5c3-orders explain {name}` shows within a few minutes, or no"
-            " worker runs, which the platform team checks with `c5c3-orders doctor`"
+            f"{fact}. Either a step keeps failing, which `c5c3-orders explain {name}` will show within a few minutes,"
+            " or no worker is running, which the platform team can check with `c5c3-orders doctor`"
         )
 
     async def _read_again(self) -> None:

@@ -75,4 +75,4 @@ async def _warn_of_paused_plane(reach: Reach, namespace: str, name: str) -> None
     with suppress(ClusterError):  # a tenant may not read the plane
         plane = await (await reach.clusters()).management.get(CONTROL_PLANE, namespace, name)
         if plane and is_paused(plane["metadata"].get("annotations")):
-            complain(f"ControlPlane {namespace}/{name} has {PAUSED} too, so the order stays paused")
+            complain(f"ControlPlane {namespace}/{name} also has the annotation {PAUSED}, so the order stays paused")

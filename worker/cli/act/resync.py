@@ -27,7 +27,7 @@ from workflows.run.state import Described
 
 _DETAIL_SECONDS = 2.0
 _POLL_SECONDS = 1.0
-_ONCE_A_MINUTE = "An order asks Keystone at most once a minute"
+_ONCE_A_MINUTE = "An order is checked against Keystone at most once a minute"
 
 
 class Resynced(Model):
@@ -66,14 +66,14 @@ async def _resync(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynce
     if seconds is None:
         return Resynced(order=ref.workflow_id)
     if await subject.cannot_answer():
-        complain(f"The result cannot be awaited, because the cluster's definition of {ref.kind} lacks {LAST_RESYNC}.")
+        complain(f"Cannot wait for the result, because the installed {ref.kind} CRD has no {LAST_RESYNC} field.")
         return Resynced(order=ref.workflow_id)
     asks_keystone = subject.kind.inspection is not None
     try:
-        async with waiting(f"the answer. {_ONCE_A_MINUTE}" if asks_keystone else "a worker's answer", seconds):
+        async with waiting(f"the result. {_ONCE_A_MINUTE}" if asks_keystone else "a worker to respond", seconds):
             await _answer(subject)
     except TimeoutError:
-        hint = f". {_ONCE_A_MINUTE}, so the answer can take a minute and a half" if asks_keystone else ""
+        hint = f". {_ONCE_A_MINUTE}, so the result can take 90 seconds" if asks_keystone else ""
         raise NotDone(subject.unanswered(seconds) + hint) from None
     return Resynced(order=ref.workflow_id, found=await _with_detail(reach, _described(subject)))
 
@@ -81,9 +81,9 @@ async def _resync(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynce
 async def _request(subject: Subject) -> None:
     ref = subject.ref
     if not subject.kind.selects(subject.raw):
-        raise NotDone(f"{ref.workflow_id} is served by another operator")
+        raise NotDone(f"{ref.workflow_id} is managed by another operator")
     if subject.order.deleting and not subject.order.finalized:
-        raise NotDone(f"{ref.workflow_id} is deleted, and waits only for the finalizers of others")
+        raise NotDone(f"{ref.workflow_id} is being deleted, and is only waiting for other controllers' finalizers")
     for _ in range(ATTEMPTS):
         if await subject.request({}) or subject.gone:
             return
@@ -120,14 +120,16 @@ async def _once_answered(reach: Reach, ref: OrderRef, seconds: float) -> Describ
     """
     handle = (await reach.temporal()).get_workflow_handle(ref.workflow_id)
     try:
-        async with waiting(f"the answer. {_ONCE_A_MINUTE}", seconds):
+        async with waiting(f"the result. {_ONCE_A_MINUTE}", seconds):
             while True:
                 await asyncio.sleep(_POLL_SECONDS)
                 described: Described = await handle.query("describe", result_type=Described)
                 if not described.pending:
                     return described
     except TimeoutError:
-        raise NotDone(f"{ref.workflow_id} has no answer yet. {_ONCE_A_MINUTE}, and the request stays") from None
+        raise NotDone(
+            f"{ref.workflow_id} has no result yet. {_ONCE_A_MINUTE}, and the request remains pending"
+        ) from None
 
 
 def _described(subject: Subject) -> Described:
@@ -187,9 +189,11 @@ def _print(out: Console, result: Resynced) -> None:
         rows.append(_row(READY, False, described.note))
     show.table(out, rows)
     for left in described.left:
-        show.paragraph(out, f"waits for {left}")
+        show.paragraph(out, f"waiting for {left}")
     if described.next_look_seconds is not None:
-        show.paragraph(out, f"it is checked again in {described.next_look_seconds:g} s, or when a dependency changes")
+        show.paragraph(
+            out, f"it will be checked again in {described.next_look_seconds:g} s, or when a dependency changes"
+        )
 
 
 def _row(type_: str, status: bool, text: str) -> show.Row:

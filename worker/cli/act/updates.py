@@ -61,7 +61,7 @@ async def update(reach: Reach, ref: OrderRef, name: str, answer: type[Response],
     client = await reach.temporal()
     handle: Any = client.get_workflow_handle(ref.workflow_id)
     try:
-        async with waiting("a worker's answer", seconds):
+        async with waiting("a worker to respond", seconds):
             result: Response = await handle.execute_update(name, result_type=answer)
             return result
     except (TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError):
@@ -75,16 +75,18 @@ async def update(reach: Reach, ref: OrderRef, name: str, answer: type[Response],
 
 
 def _no_run(reach: Reach, ref: OrderRef) -> NotDone:
-    return NotDone(f"no run of {ref.workflow_id} is open in Temporal namespace {reach.settings.temporal_namespace}")
+    return NotDone(
+        f"no workflow is running for {ref.workflow_id} in Temporal namespace {reach.settings.temporal_namespace}"
+    )
 
 
 async def _no_answer(client: Client, task_queue: str, ref: OrderRef, seconds: float) -> str:
-    fact = f"no worker answered for {ref.workflow_id} within {seconds:g} s"
+    fact = f"no worker responded for {ref.workflow_id} within {seconds:g} s"
     pollers = await runs.pollers(client, task_queue)
     if not pollers:
-        return f"{fact}: no worker polls the task queue {task_queue}. Start `c5c3-orders worker` and try again"
+        return f"{fact}: no worker is polling the task queue {task_queue}. Start `c5c3-orders worker` and try again"
     last = pollers[0].last_access_time.ToDatetime(UTC)
     return (
-        f"{fact}: {pollers[0].identity} polled the task queue {task_queue} last, {age(last)} ago. If it still runs,"
-        " the reconciliation continues, and `c5c3-orders explain` shows its step"
+        f"{fact}: {pollers[0].identity} last polled the task queue {task_queue} {age(last)} ago. If that worker is"
+        " still running, the reconciliation continues, and `c5c3-orders explain` shows the current step"
     )

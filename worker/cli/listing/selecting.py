@@ -65,17 +65,23 @@ def report_unread(listed: Listed, selection: Selection, given: CommandLineSettin
             complain(failure.sentence)
     if undefined and listed.answered:
         # An operator is installed, and `install` would unbind it if it runs in another namespace.
-        complain(f"error: the cluster lacks the CRDs of {', '.join(undefined)}. `c5c3-orders doctor` shows the fix")
+        complain(f"error: the CRDs for {', '.join(undefined)} are not installed. `c5c3-orders doctor` shows the fix")
     elif undefined:
         serve = given.serve_planes or "NAMESPACE"
         command = settings.install_command(serve, given.operator_namespace, given.cluster_options)
-        complain(f"error: the cluster lacks the CRDs of the orders. The chart installs them, or: {command}")
+        complain(f"error: the order CRDs are not installed. Install the Helm chart, or run: {command}")
     if not hidden:
         return
     if not listed.answered and selection.namespace:
-        complain(f"error: you may not list these orders{selection.in_namespace}. Check its name, or ask for access")
+        complain(
+            f"error: you do not have permission to list these orders{selection.in_namespace}. Check the namespace name,"
+            " or ask for access"
+        )
     elif not listed.answered:
-        complain("error: you may not list these orders. Use -n NAMESPACE with a namespace that you have access to")
+        complain(
+            "error: you do not have permission to list these orders. Use -n NAMESPACE with a namespace that you have"
+            " access to"
+        )
     elif hidden != ["target clusters"]:  # no tenant may use the registrations, so that alone is no news
         complain(f"not shown, because you have no access: {', '.join(hidden)}")
 

@@ -117,7 +117,7 @@ class OrderWatch:
             else:
                 if list_has_failed and source.cluster in self._failing:
                     self._failing.discard(source.cluster)
-                    complain(f"{source.cluster}: connected again")
+                    complain(f"{source.cluster}: reconnected")
                 list_has_failed = False
                 with suppress(Exception):  # a broken watch matters only if the next list fails too
                     self._relisted(source, [source.order(raw) for raw in listed["items"]])

@@ -55,7 +55,9 @@ def _keystone_name(text: str) -> str:
 
 def _service_name(text: str) -> str:
     if len(text) > _LONGEST_SERVICE_NAME:
-        raise click.BadParameter(f"it has over {_LONGEST_SERVICE_NAME} characters, too many for the project's name.")
+        raise click.BadParameter(
+            f"it has over {_LONGEST_SERVICE_NAME} characters, so the project name would be too long."
+        )
     return arguments.object_name(text)
 
 
@@ -71,11 +73,11 @@ def _endpoint_url(text: str) -> str:
     url = text.strip().replace("%(", "$(")
     parts = _URL.fullmatch(url)
     if parts is None or not url.isprintable():
-        raise click.BadParameter("write http[s]://HOST[:PORT][/PATH], without blanks and without a login.")
+        raise click.BadParameter("use http[s]://HOST[:PORT][/PATH], without spaces or credentials.")
     if len(url) > _LONGEST_URL:
         raise click.BadParameter(f"it has more than {_LONGEST_URL} characters, which is Keystone's limit.")
     if parts["port"] and not 1 <= int(parts["port"]) <= 65535:
-        raise click.BadParameter("its port is not from 1 to 65535.")
+        raise click.BadParameter("the port must be from 1 to 65535.")
     rest = _PLACEHOLDER.sub("", url)
     if any(text in rest for text in ("%", "$(", "\\", "{")):
         raise click.BadParameter(
@@ -89,7 +91,7 @@ def _mount_path(text: str) -> PurePosixPath:
     if not text.startswith("/") or not text.isprintable() or len(text) > _LONGEST_MOUNT_PATH:
         raise click.BadParameter(f"it must be an absolute path of at most {_LONGEST_MOUNT_PATH} printable characters.")
     if "$" in text:
-        raise click.BadParameter("it has a $, which oslo.config would read as the beginning of a variable.")
+        raise click.BadParameter("it contains a $, which oslo.config would interpret as a variable.")
     return PurePosixPath(text)
 
 
@@ -103,12 +105,17 @@ ROLES = Option(
     type=_items,
     multiple=True,
     metavar="NAME",
-    help="A role on the project. Default: member. Repeatable.",
+    help="A role to assign on the project. Default: member. Repeatable.",
 )
 PLANE = Option(["--plane"], type=_plane, required=True, metavar="NAMESPACE/NAME", help="The ControlPlane.")
 _PLANE_AND_NAMESPACE = (
     PLANE,
-    Option(["-n", "--namespace"], type=arguments.object_name, metavar="NAME", help="Of the orders. Default: NAME."),
+    Option(
+        ["-n", "--namespace"],
+        type=arguments.object_name,
+        metavar="NAME",
+        help="The namespace for the orders. Default: NAME.",
+    ),
     Option(["--with-namespace"], is_flag=True, help="Print the Namespace too."),
 )
 
@@ -129,15 +136,15 @@ _PLANE_AND_NAMESPACE = (
             default="c5c3-system",
             envvar="C5C3_OPERATOR_NAMESPACE",
             metavar="NAME",
-            help="The product's namespace. Default: c5c3-system.",
+            help="The operator's namespace. Default: c5c3-system.",
         ),
         *verbs.CLUSTER,
     ],
 )
 def install(serve: Sequence[Sequence[str]], **given: Any) -> None:
-    """Print what `run` needs in the cluster.
+    """Print the installation manifests (CRDs, RBAC and policies).
 
-    That is the namespaces, CRDs, roles and admission policies. Nothing is written. Never pipe this into `kubectl
+    The output includes namespaces, and prepares a cluster for `run`. Nothing is applied. Never pipe it into `kubectl
     delete`, which would delete every order.
 
     \b
@@ -150,7 +157,7 @@ def install(serve: Sequence[Sequence[str]], **given: Any) -> None:
 
 @click.group("new", cls=verbs.OrderedGroup)
 def new() -> None:
-    """Print orders, for Git or `kubectl apply -f -`."""
+    """Print order manifests for Git or `kubectl apply -f -`."""
 
 
 @new.command(
@@ -158,20 +165,20 @@ def new() -> None:
     params=[
         Argument(["name"], type=arguments.object_name),
         *_PLANE_AND_NAMESPACE,
-        Option(["--project"], type=_keystone_name, metavar="NAME", help="Its name in Keystone. Default: NAME."),
+        Option(["--project"], type=_keystone_name, metavar="NAME", help="The project name in Keystone. Default: NAME."),
         Option(["--description"], metavar="TEXT", help="The description of a new project."),
         Option(
             ["--deletion-policy"],
             type=click.Choice(["Retain", "Delete"], case_sensitive=False),
             metavar="Retain|Delete",
-            help="Whether a new project stays when its order is deleted. Default: Retain.",
+            help="Whether a new project is kept when its order is deleted. Default: Retain.",
         ),
-        Option(["--existing"], is_flag=True, help="Use a project that Keystone has already."),
+        Option(["--existing"], is_flag=True, help="Use an existing Keystone project."),
         Option(
             ["--project-domain", "domain"],
             type=_keystone_name,
             metavar="DOMAIN",
-            help="The existing project's domain. Default: the plane's.",
+            help="The existing project's domain. Default: the ControlPlane's domain.",
         ),
         ROLES,
         Option(
@@ -179,7 +186,7 @@ def new() -> None:
             type=arguments.group_name,
             multiple=True,
             metavar="NAME[@DOMAIN]",
-            help="A group of people that gets the roles too. Repeatable.",
+            help="A Keystone group that also gets the roles. Repeatable.",
         ),
         *verbs.CLUSTER,
     ],
@@ -192,21 +199,25 @@ def _team(
     domain: str | None,
     **given: Any,
 ) -> None:
-    """Print a project, a user, its role and an application credential.
+    """Print orders for a project, a user, its role and an application credential.
 
-    By default a new project stays in Keystone when its order is deleted, and a later order of that name collides with
-    it. For a trial, use --deletion-policy Delete. Nothing is written.
+    By default, a new project is kept in Keystone when its order is deleted, so a later order for that name reports a
+    collision. For a trial, use --deletion-policy Delete. Nothing is applied.
 
     \b
     c5c3-orders new team books --plane my-cloud/mine | kubectl apply -f -
     """
     if domain and not existing:
-        raise click.UsageError("--project-domain needs --existing. A new project is made in the plane's domain.")
+        raise click.UsageError(
+            "--project-domain needs --existing. A new project is created in the ControlPlane's domain."
+        )
     if description and existing:
-        raise click.UsageError("--description excludes --existing, because an existing project is never changed.")
+        raise click.UsageError(
+            "--description cannot be used with --existing, because an existing project is never changed."
+        )
     if deletion_policy == "Delete" and existing:
         raise click.UsageError(
-            "--deletion-policy Delete excludes --existing, because an existing project always stays."
+            "--deletion-policy Delete cannot be used with --existing, because an existing project is never deleted."
         )
     if len(description or "") > _LONGEST_DESCRIPTION:
         raise click.UsageError(f"--description has more than {_LONGEST_DESCRIPTION} characters.")
@@ -234,17 +245,17 @@ def _team(
             type=_service_type,
             required=True,
             metavar="TYPE",
-            help="Its type in the catalog, such as image.",
+            help="The service type in the catalog, such as image.",
         ),
-        Option(["--url"], type=_endpoint_url, required=True, multiple=True, metavar="URL", help="Its public endpoint."),
+        Option(["--url"], type=_endpoint_url, required=True, multiple=True, metavar="URL", help="The public endpoint."),
         *_PLANE_AND_NAMESPACE,
         Option(
             ["--credential-type"],
             type=click.Choice(["ApplicationCredential", "Password"], case_sensitive=False),
             default="ApplicationCredential",
             metavar="ApplicationCredential|Password",
-            help="Its login. Heat needs a password, which has no grace period after a rotation."
-            " Default: ApplicationCredential.",
+            help="The credential type for the service account. Heat needs a password, which has no grace period after"
+            " a rotation. Default: ApplicationCredential.",
         ),
         Option(["--database", "has_database"], is_flag=True, help="Order the database NAME-db too."),
         Option(["--vhost", "has_vhost"], is_flag=True, help="Order the RabbitMQ vhost NAME-bus too."),
@@ -252,7 +263,7 @@ def _team(
             ["--infrastructure-plane"],
             type=_plane,
             metavar="NAMESPACE/NAME",
-            help="The ControlPlane for database and vhost. Default: that of --plane.",
+            help="The ControlPlane for the database and vhost. Default: the value of --plane.",
         ),
         Option(
             ["--mount-path"],
@@ -266,10 +277,10 @@ def _team(
     ],
 )
 def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: str | None, **given: Any) -> None:
-    """Print an OpenStack service's orders, or its container's env.
+    """Print the orders or the container environment for an OpenStack service.
 
     The service gets an entry in the catalog, and an account with the role `service`. Its database and vhost are
-    retained when their orders are deleted. Nothing is written.
+    retained when their orders are deleted. Nothing is applied.
 
     Run the same command again with --env, and paste the output into your pod's spec.
 
@@ -280,7 +291,7 @@ def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: 
     if given["infrastructure_plane"] and not (given["has_database"] or given["has_vhost"]):
         raise click.UsageError("--infrastructure-plane needs --database or --vhost.")
     if len(given["url"]) > 1:
-        raise click.UsageError("Give --url once. Add other endpoints to catalog.endpoints in the printed order.")
+        raise click.UsageError("Specify --url once. Add other endpoints to catalog.endpoints in the printed order.")
     (given["url"],) = given["url"]
     given["namespace"] = given["namespace"] or given["name"]
     given["infrastructure_plane"] = given["infrastructure_plane"] or given["plane"]
@@ -289,8 +300,8 @@ def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: 
     described = service.Service(**given)
     if pod.lacks_password(described):
         complain(
-            f"warning: a service of the type {described.service_type} uses trusts, which an application credential"
-            " cannot do. Add --credential-type Password, or its stacks will never scale"
+            f"warning: a service of type {described.service_type} uses trusts, which do not work with application"
+            " credentials. Add --credential-type Password, or its stacks will never scale"
         )
     if env:
         text = printing.as_yaml([pod.spec(described)])

@@ -31,7 +31,7 @@ _STORES = "c5c3-orders-stores"
 def manifests(*, serve: Sequence[str], operator_namespace: str, kubeconfig: Path | None, context: str | None) -> str:
     """Returns the YAML. Raises NotDone."""
     if operator_namespace in serve:
-        raise NotDone(f"--serve {operator_namespace}: a plane needs another namespace than the product's own", 2)
+        raise NotDone(f"--serve {operator_namespace}: a ControlPlane cannot be in the operator's own namespace", 2)
     objects = _load("rbac/management.yaml", "rbac/people.yaml")
     objects += _load(*(f"crds/{file.name}" for file in sorted(_DEPLOY.glob("crds/*.yaml"))))
     unlabelled = [printing.namespace_object(namespace) for namespace in serve]
@@ -43,8 +43,8 @@ def manifests(*, serve: Sequence[str], operator_namespace: str, kubeconfig: Path
         unlabelled += [policy, idle_binding]
     else:
         complain(
-            "warning: without --serve NAMESPACE, the output has nothing for a ControlPlane. Orders are then served"
-            " only beside CobaltCore"
+            "warning: without --serve NAMESPACE, the output omits the resources for managing ControlPlanes. Orders"
+            " will work only if CobaltCore is installed"
         )
     for each in objects:
         each["metadata"]["labels"] = {**each["metadata"].get("labels", {}), **LABELS}
@@ -67,7 +67,7 @@ def _definition_of_planes(kubeconfig: Path | None, context: str | None) -> list[
         return [ours]
     if live is None or _description(live) == _description(ours):
         return [ours]
-    complain(f"the cluster has CobaltCore's definition of {CONTROL_PLANE.kind}, so the output leaves ours out")
+    complain(f"omitting the {CONTROL_PLANE.kind} CRD, because the cluster already has the one from CobaltCore")
     return []
 
 

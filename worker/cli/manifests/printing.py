@@ -49,7 +49,9 @@ def orders_yaml(orders: Sequence[Object], kubeconfig: Path | None, context: str 
         return as_yaml([namespace_object(namespace), *orders])
     with suppress(Unreachable):
         if read(kinds.NAMESPACE, None, namespace, kubeconfig, context) is None:
-            complain(f"warning: the cluster has no namespace {namespace}. Add --with-namespace, or name another by -n")
+            complain(
+                f"warning: the cluster has no namespace {namespace}. Add --with-namespace, or select another with -n"
+            )
     return as_yaml(orders)
 
 
@@ -68,7 +70,7 @@ def read(kind: Kind, namespace: str | None, name: str, kubeconfig: Path | None, 
     except NotServed:
         return None
     except (BadKubeconfig, ClusterError, TimeoutError) as error:
-        raise Unreachable(str(error) or "the cluster does not answer") from None
+        raise Unreachable(str(error) or "the cluster did not respond") from None
 
 
 class _KubectlDumper(yaml.SafeDumper):

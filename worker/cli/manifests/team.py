@@ -82,7 +82,11 @@ def _check_names(orders: Sequence[Object]) -> None:
         kind = order["kind"]
         name = order["metadata"]["name"]
         if len(name) > LABEL_LIMIT:
-            raise NotDone(f"the {kind} {name} would have more than {LABEL_LIMIT} characters. Use a shorter NAME", 2)
+            raise NotDone(
+                f"the {kind} name {name} would have more than {LABEL_LIMIT} characters. Use a shorter NAME", 2
+            )
         if (kind, name) in seen:
-            raise NotDone(f"two {kind}s would be called {name}. Leave one --role or --group out, and add it by hand", 2)
+            raise NotDone(
+                f"two {kind}s would be called {name}. Omit one --role or --group, and add that order manually", 2
+            )
         seen.add((kind, name))

@@ -44,7 +44,7 @@ _EXPIRE = (
     "Their credentials expire: a database password within 48 hours, and an application credential by default within"
     " 31 days."
 )
-_REVOKE = "To end the access, see docs/how-to/take-access-away.md"
+_REVOKE = "To revoke access, see docs/how-to/take-access-away.md"
 
 
 class Edited(Model):
@@ -153,16 +153,16 @@ async def _write(target: _Target, edit: Callable[[Consents], None]) -> tuple[Edi
                 continue
         for field, noun in _OUR_FIELDS.items():
             if consents.uses(field) and not Consents.of(plane).uses(field):
-                rest = "" if target.dry_run else " Any other change was stored."
+                rest = "" if target.dry_run else " Any other changes were saved."
                 raise NotDone(
-                    f"no {noun} can be allowed, because the cluster's definition of ControlPlane drops {field}."
-                    f" CobaltCore's definition lacks that field; that of this release of c5c3-orders has it.{rest}"
+                    f"cannot allow a {noun}, because the installed ControlPlane CRD drops {field}. The CRD from this"
+                    f" release of c5c3-orders has that field, but CobaltCore's does not.{rest}"
                 )
         if Consents.of(plane) != consents:
-            raise NotDone(f"the cluster has not stored the change of {key}: its definition may lack the field")
+            raise NotDone(f"the cluster did not store the change to {key}: the ControlPlane CRD may lack the field")
         edited = Edited(plane=key, changed=bool(spec), dry_run=target.dry_run, changes=tuple(consents.changes))
         return edited, plane
-    raise NotDone(f"ControlPlane {key} keeps being edited by others, so nothing was changed: try again")
+    raise NotDone(f"ControlPlane {key} keeps being modified by other clients, so nothing was changed: try again")
 
 
 async def _patch(target: _Target, plane: Object, spec: Object) -> Object:
@@ -175,10 +175,13 @@ async def _patch(target: _Target, plane: Object, spec: Object) -> Object:
         if too_many is None:
             raise
     field, limit = too_many.groups()
-    remedy = "Unassign a namespace, or add a plane"
+    remedy = "Unassign a namespace, or add a ControlPlane"
     if int(limit) == _COBALTCORES_LIMIT:
-        remedy += f". That is the limit of CobaltCore's definition; that of c5c3-orders admits {MOST_NAMESPACES}"
-    raise NotDone(f"nothing was changed, because a ControlPlane's {field} has at most {limit} entries here. {remedy}")
+        remedy += f". This limit comes from CobaltCore's CRD; the c5c3-orders CRD allows {MOST_NAMESPACES}"
+    raise NotDone(
+        f"nothing was changed, because the installed ControlPlane CRD limits {field} to at most {limit} entries."
+        f" {remedy}"
+    )
 
 
 async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequence[Assignment]) -> None:
@@ -196,7 +199,7 @@ async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequen
         return
     try:
         if await stored.record_of(management, plane) is None:
-            raise NotDone("the plane has no login that c5c3-orders has probed")
+            raise NotDone("the ControlPlane has no admin credential that the operator has verified")
         async with _keystone(management, plane) as (session, url):
             await asyncio.to_thread(roles.refuse_unknown, session, url, new)
     except roles.UnknownRole:
@@ -218,8 +221,8 @@ async def _find_projects(management: Cluster, plane: ControlPlane, named: Sequen
         raise
     except (NotDone, ClusterError, Failed) as error:
         if not all(project.id for project in wanted):
-            raise NotDone(f"the project cannot be looked up in Keystone, so give its --project-id: {error}") from None
-        complain(f"warning: the project's id was not checked in Keystone: {error}")
+            raise NotDone(f"cannot look up the project in Keystone, so specify --project-id: {error}") from None
+        complain(f"warning: the project ID was not checked in Keystone: {error}")
         return wanted
 
 
@@ -228,7 +231,7 @@ async def _keystone(management: Cluster, plane: ControlPlane) -> AsyncIterator[t
     """Logs in as K-ORC does for the plane. Yields the session and Keystone's address."""
     if not plane.admin_credential_ready:
         # Keystone may be refusing the login, and another attempt could lock the admin out.
-        raise NotDone("the plane's login is not ready")
+        raise NotDone("the ControlPlane's admin credential is not ready")
     if record := await stored.record_of(management, plane):
         plane = probed.as_probed(plane, record)
     async with stored.korcs_cloud(management, plane) as cloud:
@@ -243,7 +246,7 @@ def _shared_projects(consents: Consents, entries: Sequence[Assignment]) -> list[
     warnings = []
     for project in dict.fromkeys(project for entry in entries for project in entry.projects):
         if others := [other for other in consents.allowed_to_use(project.id) if other not in named]:
-            warnings.append(f"warning: {some(others)} may use the project {project} too")
+            warnings.append(f"warning: the project {project} is also assigned to {some(others)}")
     return warnings
 
 
@@ -272,27 +275,31 @@ def _without_roles(edited: Edited, plane: ControlPlane) -> list[str]:
             places.append(place(change.namespace, change.cluster))
     if not places:
         return []
-    return [f"warning: no role is allowed for {some(places)}. For a team's login, assign {places[0]}=member"]
+    return [
+        f"warning: no role is allowed for {some(places)}. To give a team access to its projects, assign"
+        f" {places[0]}=member"
+    ]
 
 
 def _consequences(edited: Edited) -> list[str]:
     notes = []
     if any(change.effect in (Effect.UNASSIGNED, Effect.SERVICES_WITHDRAWN) for change in edited.changes):
         notes.append(
-            "Orders without consent are frozen: nothing is created, rotated or repaired, and they can still be deleted."
-            f" Their users and Secrets stay. {_EXPIRE} {_REVOKE}"
+            "Orders that are no longer allowed are frozen: nothing is created, rotated or repaired, but they can still"
+            f" be deleted. Their users and Secrets remain. {_EXPIRE} {_REVOKE}"
         )
     if any(change.removed_roles for change in edited.changes):
         notes.append(
-            "Orders for a removed role read RoleNotAllowed. A role that is granted stays. While a user has that role on"
-            f" a project, its application credentials there are not rotated, so they can expire. {_REVOKE}"
+            "Orders for a removed role report RoleNotAllowed. Existing role assignments remain. While a user has that"
+            " role on a project, its application credentials for that project are not rotated, so they can expire."
+            f" {_REVOKE}"
         )
     if any(change.removed_groups for change in edited.changes):
-        notes.append(f"Orders for a removed group read GroupNotAllowed. A role that is granted stays. {_REVOKE}")
+        notes.append(f"Orders for a removed group report GroupNotAllowed. Existing role assignments remain. {_REVOKE}")
     if any(change.removed_projects for change in edited.changes):
         notes.append(
-            "The order for a removed project is frozen, with the orders that refer to it. Their roles stay until these"
-            f" orders are deleted. Their application credentials are not rotated, so they can expire. {_REVOKE}"
+            "The order for a removed project is frozen, as are the orders that refer to it. Their roles remain until"
+            f" these orders are deleted. Their application credentials are not rotated, so they can expire. {_REVOKE}"
         )
     return notes
 
@@ -304,8 +311,8 @@ def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[
         if namespace in plane.spec.korc.service_registrations.allowed_namespaces:
             remedy = f"Add --withdraw-services {namespace}"
         else:
-            remedy = "That holds for the namespaces of the plane and of its own services, and cannot be withdrawn"
-        warnings.append(f"warning: {namespace} may still order KeystoneServices, and so any role. {remedy}")
+            remedy = "This is always allowed in the namespaces of the ControlPlane and its own services"
+        warnings.append(f"warning: {namespace} may still order KeystoneServices, which can request any role. {remedy}")
     return warnings
 
 
@@ -313,5 +320,8 @@ def _tool_warning(edited: Edited, plane: Object) -> list[str]:
     """Warns if a GitOps tool or Helm manages the plane, and so may undo the edit."""
     tool = live.managing_tool(plane)
     if edited.changed and tool:
-        return [f"warning: {tool} manages this plane. It undoes this change if its source has the list: edit that"]
+        return [
+            f"warning: {tool} manages this ControlPlane, and will undo this change if the source manifest contains the"
+            " namespace list. In that case, edit the source"
+        ]
     return []

@@ -148,7 +148,7 @@ class Consents:
                 self._record(subject, Effect.NONE, "may already order KeystoneServices")
             else:
                 self.services.append(namespace)
-                self._record(subject, Effect.SERVICES_ALLOWED, "may order KeystoneServices, and so any role")
+                self._record(subject, Effect.SERVICES_ALLOWED, "may order KeystoneServices, which can request any role")
 
     def withdraw_services(self, namespaces: Iterable[str]) -> None:
         for namespace in dict.fromkeys(namespaces):
@@ -278,8 +278,8 @@ def _refuse_namesake(assignment: Assignment, allowed: Iterable[ProjectName], pro
         if _same_name(earlier, project) and earlier.id != project.id:
             raise NotDone(
                 f"nothing was changed, because {place(assignment.namespace, assignment.cluster)} may use the project"
-                f" {earlier} with the id {earlier.id}, and another project has that name now. If the first was renamed,"
-                f" assign its new name. To allow the other one instead, add --project-id {project.id}"
+                f" {earlier} with ID {earlier.id}, but a different project now has that name. If the original project"
+                f" was renamed, assign its new name. To allow the other project instead, add --project-id {project.id}"
             )
 
 

@@ -16,23 +16,27 @@ _NAMESPACE = Option(
     ["-n", "--namespace"],
     type=arguments.object_name,
     metavar="NAME",
-    help="The plane's namespace. Default: that of the kubeconfig's context.",
+    help="The ControlPlane's namespace. Default: the current namespace.",
 )
 _ALLOW_SERVICES = Option(
     ["--allow-services"],
     type=arguments.object_name,
     multiple=True,
     metavar="NAMESPACE",
-    help="A namespace that may order KeystoneServices, and so any role. Repeatable.",
+    help="A namespace that may order KeystoneServices, which can request any role. Repeatable.",
 )
-_OS_CLOUD = Option(["--os-cloud"], metavar="NAME", help="The admin's cloud in clouds.yaml. Default: OS_CLOUD.")
-_DRY_RUN = Option(["--dry-run"], is_flag=True, help="Report the change, and write nothing.")
-_ANY_ROLE = Option(["--any-role"], is_flag=True, help="Also accept admin and service. Do not look roles up.")
+_OS_CLOUD = Option(
+    ["--os-cloud"], metavar="NAME", help="A clouds.yaml entry with admin credentials. Default: OS_CLOUD."
+)
+_DRY_RUN = Option(["--dry-run"], is_flag=True, help="Show the changes without applying them.")
+_ANY_ROLE = Option(
+    ["--any-role"], is_flag=True, help="Also allow the admin and service roles, and skip the role lookup in Keystone."
+)
 _PROJECT_DOMAIN = Option(
     ["--project-domain"],
     type=arguments.keystone_name,
     metavar="NAME",
-    help="The domain of each --project. Default: the plane's.",
+    help="The domain of each --project. Default: the ControlPlane's domain.",
 )
 
 
@@ -46,7 +50,7 @@ def _project(help_: str) -> Option:
 
 @click.group("plane", cls=verbs.OrderedGroup)
 def plane() -> None:
-    """Describe an existing OpenStack as a ControlPlane, update it, and assign namespaces to it."""
+    """Generate a ControlPlane for an existing cloud, update it, and assign namespaces to it."""
 
 
 @plane.command(
@@ -58,29 +62,29 @@ def plane() -> None:
         Option(
             ["--interface"],
             type=click.Choice(["public", "internal", "admin"]),
-            help="The catalog's interface for K-ORC and the tenants. Default: the cloud's.",
+            help="The endpoint interface for K-ORC and tenants. Default: the one in your cloud configuration.",
         ),
         Option(
             ["--assign"],
             type=arguments.assignment,
             multiple=True,
             metavar=_ENTRY,
-            help="A namespace that may order, and the roles that it may request. Repeatable.",
+            help="A namespace that may create orders, and the roles that it may request. Repeatable.",
         ),
-        _group("A group in Keystone to which the namespaces of --assign may give roles. Repeatable."),
+        _group("A Keystone group to which the namespaces in --assign may grant roles. Repeatable."),
         _ALLOW_SERVICES,
         _ANY_ROLE,
-        Option(["--keep-assigned"], is_flag=True, help="Also print the namespaces that the live plane admits."),
-        Option(["--whole-cacert"], is_flag=True, help="Keep the CA certificates that Keystone does not need too."),
-        Option(["--without-secret"], is_flag=True, help="Print the ControlPlane alone, for Git."),
+        Option(["--keep-assigned"], is_flag=True, help="Include the namespaces that the live ControlPlane allows."),
+        Option(["--whole-cacert"], is_flag=True, help="Include the whole CA bundle, not just Keystone's CA."),
+        Option(["--without-secret"], is_flag=True, help="Print only the ControlPlane, to store in Git."),
         *verbs.CLUSTER,
     ],
 )
 def _init_plane(namespace: str | None, **given: Any) -> None:
     """Print a Secret and a ControlPlane for `kubectl apply -f -`.
 
-    The admin's login is read as `openstack` reads it: from clouds.yaml, secure.yaml and the OS_* variables. It is tried
-    once. Nothing is written.
+    Like `openstack`, this command reads the admin credential from clouds.yaml, secure.yaml and the OS_* variables. It
+    logs in once to test the credential. Nothing is applied.
     """
     given["assign"] = _with_groups(given["assign"], given.pop("groups"))
     namespace = _namespace(namespace, given)
@@ -113,7 +117,7 @@ def _update(name: str, namespace: str | None, **given: Any) -> None:
     if given["os_cloud"] and not given["new_credential"]:
         raise click.UsageError("--os-cloud needs --credential.")
     if not given["new_credential"] and given["auth_url"] is None and given["cacert"] is None:
-        raise click.UsageError("Name what to change: --credential, --auth-url URL or --cacert FILE.")
+        raise click.UsageError("Specify what to change: --credential, --auth-url URL or --cacert FILE.")
     namespace, name = _place(name, namespace, given)
     from worker.cli.plane import update
 
@@ -135,26 +139,38 @@ def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], cli
 
 @_edit(
     "assign",
-    _group("A group in Keystone to which they may give roles. Default domain: the plane's. Repeatable."),
-    _project("An existing project that they may use, in addition to those that they have. Repeatable."),
+    _group(
+        "A Keystone group to which the namespaces may grant roles. DOMAIN defaults to the ControlPlane's domain."
+        " Repeatable."
+    ),
+    _project("An existing project that the namespaces may use, in addition to their current ones. Repeatable."),
     _PROJECT_DOMAIN,
-    Option(["--project-id"], type=arguments.project_id, metavar="ID", help="Its id. Default: looked up in Keystone."),
+    Option(
+        ["--project-id"],
+        type=arguments.project_id,
+        metavar="ID",
+        help="The ID of --project. Default: looked up in Keystone.",
+    ),
     _ALLOW_SERVICES,
-    Option(["--catalog-entries/--no-catalog-entries"], default=None, help="Whether they may order catalog entries."),
+    Option(
+        ["--catalog-entries/--no-catalog-entries"],
+        default=None,
+        help="Whether the namespaces may order catalog entries.",
+    ),
     _ANY_ROLE,
 )
 def _assign(name: str, namespace: str | None, **given: Any) -> None:
-    """Let namespaces order from a live plane.
+    """Allow namespaces to order from a live ControlPlane.
 
-    The roles replace those of an existing entry, and so do the groups. Without any, the entry keeps its own. A project
-    is added. After a project was renamed, assign it under its new name.
+    Roles and groups that you specify replace those of an existing assignment, and are unchanged if you omit them.
+    Projects are added to the assignment. If a project was renamed, assign it under its new name.
 
     \b
     c5c3-orders plane assign my-cloud/mine books=member --group staff@corp
     c5c3-orders plane assign my-cloud/mine books --project books
     """
     if not (given["entries"] or given["allow_services"]):
-        raise click.UsageError(f"Name the plane, and then {_ENTRY} or --allow-services NAMESPACE.")
+        raise click.UsageError(f"Specify the ControlPlane, followed by {_ENTRY} or --allow-services NAMESPACE.")
     if given["catalog_entries"] is not None and not given["entries"]:
         raise click.UsageError(f"--catalog-entries and --no-catalog-entries need a {_ENTRY}.")
     given["entries"] = _with_groups(given["entries"], given.pop("groups"))
@@ -169,8 +185,8 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
 
 @_edit(
     "unassign",
-    _group("A group to remove from their entries, which stay. Repeatable."),
-    _project("An existing project to remove from their entries, which stay. Repeatable."),
+    _group("A group to remove. The namespaces stay assigned. Repeatable."),
+    _project("An existing project to remove. The namespaces stay assigned. Repeatable."),
     _PROJECT_DOMAIN,
     Option(
         ["--withdraw-services"],
@@ -181,15 +197,15 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     ),
 )
 def _unassign(name: str, namespace: str | None, **given: Any) -> None:
-    """Remove namespaces, or only the named roles, groups and projects, from a live plane.
+    """Remove namespaces, or only the named roles, groups and projects, from a live ControlPlane.
 
-    Their orders are frozen. Nothing is deleted or revoked.
+    The affected orders are frozen. Nothing is deleted or revoked.
 
     \b
     c5c3-orders plane unassign mine -n my-cloud books
     """
     if not (given["entries"] or given["withdraw_services"]):
-        raise click.UsageError(f"Name the plane, and then {_ENTRY} or --withdraw-services NAMESPACE.")
+        raise click.UsageError(f"Specify the ControlPlane, followed by {_ENTRY} or --withdraw-services NAMESPACE.")
     given["entries"] = _with_groups(given["entries"], given.pop("groups"))
     given["entries"] = _with_projects(given["entries"], given.pop("projects"), given.pop("project_domain"))
     namespace, name = _place(name, namespace, given)
@@ -231,4 +247,4 @@ def _namespace(named: str | None, given: dict[str, Any]) -> str:
 
     if namespace := named or kubeconfig.namespace(given["kubeconfig"], given["context"]):
         return namespace
-    raise click.UsageError("The plane lacks the namespace. Add -n NAMESPACE.")
+    raise click.UsageError("No namespace specified for the ControlPlane. Add -n NAMESPACE.")

@@ -81,14 +81,14 @@ def manifests(
     if consents.entries:
         plane["spec"]["namespaceAssignments"] = consents.entries
     if len(json.dumps(plane, separators=(",", ":"))) > _ANNOTATION_BYTES:
-        complain("warning: a plane of this size needs `kubectl apply --server-side --force-conflicts`")
+        complain("warning: a ControlPlane of this size needs `kubectl apply --server-side --force-conflicts`")
     return printing.as_yaml([plane] if without_secret else [secret, plane])
 
 
 def _authority(cloud: AdminCloud, admin: Admin, *, whole: bool) -> Authority:
     if not cloud.auth_url.startswith("https:"):
         return Authority("", "none (no TLS)")
-    public = Authority("", "none (assumed: K-ORC and the tenants trust the public ones)")
+    public = Authority("", "none (assumed: K-ORC and the tenants trust public CAs)")
     if not cloud.ca_file:
         return public
     if whole:
@@ -105,8 +105,8 @@ def _summary(cloud: AdminCloud, admin: Admin, ca: Authority) -> str:
         return " (assumed)" if setting in cloud.assumed else ""
 
     facts = (
-        f"user {admin.user!r} of domain {admin.user_domain!r}{mark('user_domain_id')}",
-        f"project {admin.project!r} of domain {admin.project_domain!r}{mark('project_domain_id')}",
+        f"user {admin.user!r} in domain {admin.user_domain!r}{mark('user_domain_id')}",
+        f"project {admin.project!r} in domain {admin.project_domain!r}{mark('project_domain_id')}",
         f"region {admin.region!r}" + ("" if cloud.region else " (assumed: the only one)"),
         f"interface {cloud.interface}{mark('interface')}",
         f"CA: {ca.summary}",
@@ -119,8 +119,9 @@ def _warn_about_login(cloud: AdminCloud, admin: Admin, *, in_ldap: bool, chose_i
         complain(f"warning: {RESTRICTED}; {UNRESTRICT}")
     if in_ldap:
         complain(
-            f"warning: tenants' users are created in the domain of the admin's project, {admin.project_domain!r}. It"
-            " seems to be in LDAP, where Keystone refuses that with 403. Log in to a project of an SQL domain"
+            f"warning: tenant users are created in the domain of the admin project, {admin.project_domain!r}. That"
+            " domain seems to be in LDAP, where Keystone rejects new users with 403. Log in to a project in an SQL"
+            " domain"
         )
 
     public = admin.endpoints.get("public", "")
@@ -130,7 +131,9 @@ def _warn_about_login(cloud: AdminCloud, admin: Admin, *, in_ldap: bool, chose_i
         remedy = f"Confirm that with --interface {cloud.interface}"
         if public:
             remedy += f", or use OS_AUTH_URL={public} and --interface public"
-        complain(f"warning: tenants receive the {cloud.interface} interface, which they may not reach. {remedy}")
+        complain(
+            f"warning: tenants receive the {cloud.interface} interface, which they might not be able to reach. {remedy}"
+        )
     elif cloud.interface == "public" and host != hosts["public"] and host in hosts.values():
         complain(f"warning: tenants receive {cloud.auth_url}, which is not the public endpoint {public}")
 
@@ -144,7 +147,7 @@ def _live_plane(
     except printing.Unreachable as error:
         if not required:
             return None
-        raise NotDone(f"the live plane cannot be read: {error}") from None
+        raise NotDone(f"the live ControlPlane cannot be read: {error}") from None
 
 
 def _consents(
@@ -156,11 +159,11 @@ def _consents(
     consents.allow_services(allow_services)
     if removed := sorted(_places(before) - _places(consents)):
         complain(
-            f"warning: applying this can freeze the orders of {some(removed, _NAMED)}, which the live plane"
-            " admits. --keep-assigned keeps them"
+            f"warning: applying this can freeze the orders of {some(removed, _NAMED)}, which the live ControlPlane"
+            " allows. Add --keep-assigned to keep these assignments"
         )
     elif not (consents.entries or consents.services):
-        complain("warning: no namespace may order yet. Add --assign, or run `c5c3-orders plane assign` later")
+        complain("warning: no namespace is assigned yet. Add --assign, or run `c5c3-orders plane assign` later")
     return consents
 
 

@@ -26,7 +26,7 @@ async def read(management: Cluster, namespace: str, name: str) -> Object:
     with suppress(ClusterError):
         planes = (await management.list(CONTROL_PLANE, metadata_only=True))["items"]
         if keys := [f"{plane['metadata']['namespace']}/{plane['metadata']['name']}" for plane in planes]:
-            hint = f". The planes are {', '.join(keys)}"
+            hint = f". Available ControlPlanes: {', '.join(keys)}"
     raise NotDone(f"there is no ControlPlane {namespace}/{name}{hint}")
 
 

@@ -19,7 +19,9 @@ class UnknownProject(NotDone):
 def refuse_reserved(plane: ControlPlane, projects: Iterable[ProjectName]) -> None:
     for project in projects:
         if is_reserved(plane, project.name):
-            raise NotDone(f"no order may use the project {project.name!r}, because the plane reserves that name", 2)
+            raise NotDone(
+                f"no order may use the project {project.name!r}, because the ControlPlane reserves that name", 2
+            )
 
 
 def find(lists: Lists, wanted: ProjectName) -> ProjectName:
@@ -28,14 +30,17 @@ def find(lists: Lists, wanted: ProjectName) -> ProjectName:
     domain = _named(domains, wanted.domain, f"Keystone has no domain {wanted.domain!r}")
     projects = lists.all("/projects", name=wanted.name, domain_id=domain["id"])
     project = _named(
-        projects, wanted.name, f"Keystone has no project {wanted}", "--project-domain names another domain"
+        projects, wanted.name, f"Keystone has no project {wanted}", "Use --project-domain to search another domain"
     )
     if wanted.id and wanted.id != project["id"]:
-        raise UnknownProject(f"the project {wanted} has the id {project['id']}, and not {wanted.id}")
+        raise UnknownProject(f"the project {wanted} has ID {project['id']}, not {wanted.id}")
     if not (project.get("enabled", True) and domain.get("enabled", True)):
-        complain(f"warning: the project {wanted} or its domain is disabled, so no login to it works")
+        complain(f"warning: the project {wanted} or its domain is disabled, so nobody can log in to it")
     if any(map(is_tag, project.get("tags") or ())):
-        complain(f"warning: an order has made the project {wanted}. If that order still exists, they share the project")
+        complain(
+            f"warning: the project {wanted} was created by an order. If that order still exists, the project will be"
+            " shared with it"
+        )
     return wanted._replace(id=project["id"])
 
 

@@ -12,7 +12,7 @@ from worker.cli.arguments import Assignment
 from worker.cli.errors import NotDone, complain
 
 _PRIVILEGED = ("admin", "service")
-_OVERRIDE = "--any-role accepts it"
+_OVERRIDE = "Use --any-role to allow it anyway"
 
 
 class UnknownRole(NotDone):
@@ -26,7 +26,7 @@ def named(assignments: Iterable[Assignment]) -> list[str]:
 def refuse_privileged(roles: Iterable[str]) -> None:
     for role in roles:
         if role.lower() in _PRIVILEGED:
-            raise NotDone(f"the role {role!r} would give the namespace rights in the whole cloud. {_OVERRIDE}", 2)
+            raise NotDone(f"the role {role!r} would give the namespace permissions in the whole cloud. {_OVERRIDE}", 2)
 
 
 def refuse_unknown(session: Session, auth_url: str, roles: Sequence[str]) -> None:
@@ -51,7 +51,7 @@ def _lacking(session: Session, auth_url: str, roles: Sequence[str]) -> str:
         unknown = [role for role in roles if role not in listed(name=role)]
         known = listed() if unknown else []
     except (ClientException, ValueError, KeyError):
-        complain("warning: the roles were not checked, because Keystone does not list them")
+        complain("warning: the roles were not checked, because listing roles in Keystone failed")
         return ""
     if not unknown:
         return ""

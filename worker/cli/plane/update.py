@@ -117,7 +117,7 @@ async def _set_credential(update: _Update, management: Cluster, plane: ControlPl
     if keystone_name_key(admin.project_domain) != keystone_name_key(plane.admin_domain):
         raise NotDone(
             f"nothing was changed, because project {admin.project!r} is in domain {admin.project_domain!r}. Log in to a"
-            f" project of the ControlPlane's domain, {plane.admin_domain!r}"
+            f" project in the ControlPlane's domain, {plane.admin_domain!r}"
         )
     if admin.restricted:
         complain(f"warning: {login.RESTRICTED}; {login.UNRESTRICT}")

@@ -16,7 +16,7 @@ async def running(cluster: Cluster, namespace: str) -> str:
         its_namespace = lease["metadata"]["namespace"]
         holder, is_renewed = await renewal(cluster, its_namespace, WATCHER_LEASE)
         if is_renewed:
-            return f"c5c3-orders is running: {holder} renews the Lease {its_namespace}/{WATCHER_LEASE}"
+            return f"c5c3-orders is running: {holder} is renewing the Lease {its_namespace}/{WATCHER_LEASE}"
     for workload in await workloads.read(cluster):
         if workload.image == workloads.KORC_IMAGE and (workload.replicas or workload.pods):
             return f"K-ORC is running: {workload.title} has replicas"

@@ -68,7 +68,9 @@ def entry(child: Child, message: str = "", command: str = "") -> Entry:
 
 
 def replaced(project: Child) -> Entry:
-    return entry(project, f"returns to project {ids.recorded_id(project)}, and leaves project {project.status.id}")
+    return entry(
+        project, f"switches back to project {ids.recorded_id(project)} from replacement project {project.status.id}"
+    )
 
 
 def without_id(child: Child) -> Entry:
@@ -103,26 +105,29 @@ def print_text(report: RestoreReport) -> None:
     out.print(f"Checked {report.objects} objects. {'Would change' if report.dry_run else 'Changed'}:")
     out.print(f"{changes.statuses:>7}  statuses, so that K-ORC sends nothing to Keystone")
     out.print(f"{changes.finalizers:>7}  objects' finalizers, so that K-ORC can remove them")
-    out.print(f"{changes.passwords:>7}  users, which get a new password after the start")
+    out.print(f"{changes.passwords:>7}  users, which get a new password once the operator starts")
     out.print(f"{changes.credentials:>7}  application credentials and vhost users, which are replaced too")
-    out.print(f"{changes.logins:>7}  Secrets, so that K-ORC tries no outdated password")
+    out.print(f"{changes.logins:>7}  Secrets, so that K-ORC does not try outdated passwords")
     _print_entries(
         out,
-        "K-ORC had replaced these projects. Each project that is left keeps its roles, so delete it once it is unused:",
+        "K-ORC had replaced these projects. Each replacement keeps its roles, so delete it once it is unused:",
         report.replaced,
     )
     _print_entries(
         out,
-        "The backup does not show that these were finished. K-ORC will create them, or grant their roles:",
+        "The backup does not show these resources as fully provisioned. K-ORC will create them, or grant their roles:",
         report.unfinished,
     )
     _print_entries(
         out,
-        "The backup has no Keystone id for these. Look each up in Keystone, where it may have been renamed. If it is"
-        f" gone and should stay so, use the id {korc.NO_ID}. Without an id, K-ORC resets or creates the resource:",
+        "The backup has no Keystone ID for these resources. Look each one up in Keystone, where it may have been"
+        f" renamed. If it was deleted and should not be recreated, use the ID {korc.NO_ID}. Without an ID, K-ORC resets"
+        " or creates the resource:",
         report.without_id,
     )
-    _print_entries(out, "These could not be written. Check that K-ORC and the restore have stopped:", report.failed)
+    _print_entries(
+        out, "These objects could not be updated. Check that K-ORC and the restore have stopped:", report.failed
+    )
     out.print()
     show.paragraph(out, _next_step(report))
 
@@ -140,10 +145,10 @@ def _print_entries(out: Console, title: str, entries: Sequence[Entry]) -> None:
 
 def _next_step(report: RestoreReport) -> str:
     if report.without_id or report.failed:
-        return "Then run this command again, before you start K-ORC."
+        return "Resolve the problems above, then run this command again before you start K-ORC."
     if report.dry_run:
         return "This was a dry run, so nothing was written."
     return (
-        "Next: repeat each `revoke` that is younger than the backup, and start K-ORC and c5c3-orders."
+        "Next: repeat each `revoke` that you ran after the backup, and start K-ORC and c5c3-orders."
         " Once the orders have settled, repeat each `rotate --now` too, and run `c5c3-orders audit --resync`."
     )

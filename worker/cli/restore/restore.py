@@ -28,8 +28,8 @@ Repairs = list[tuple[str, Callable[[Child], Object | None]]]
 """The functions that return a child's patches, in their order. Each has the field of the report that counts it."""
 
 _KEPT_PASSWORDS = (
-    "warning: Keystone refuses a delivered password that was replaced after the backup, and its order still reads"
-    " Ready. Run `c5c3-orders rotate` for each such user and service."
+    "warning: if a password was rotated after the backup, Keystone rejects the restored one although its order still"
+    " reports Ready. Run `c5c3-orders rotate` for each affected user and service."
 )
 
 
@@ -39,7 +39,7 @@ async def run(reach: Reach, *, dry_run: bool, keep_passwords: bool, output: str)
     inventory = await RestoredObjects.read(cluster)
     if not inventory.children and not (await cluster.list(CONTROL_PLANE, metadata_only=True))["items"]:
         raise NotDone(
-            "this cluster has no ControlPlane, and no children of orders. Restore the planes' namespaces first"
+            "this cluster has no ControlPlane, and no children of orders. Restore the ControlPlane namespaces first"
         )
     if keep_passwords:
         complain(_KEPT_PASSWORDS)

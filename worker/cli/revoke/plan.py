@@ -77,7 +77,7 @@ async def plans(
     if named_namespace:
         plane_namespaces.update(recorded)
     if not plane_namespaces:
-        hint = f". The planes are {some([other.key for other in planes])}" if planes else ""
+        hint = f". Available ControlPlanes: {some([other.key for other in planes])}" if planes else ""
         raise NotDone(f"there is no ControlPlane {plane}".rstrip() + hint)
 
     all_plans = []
@@ -128,13 +128,13 @@ def _unknown(namespace: str, cluster: str, planes: Sequence[ControlPlane], locko
     known.update((name, "") for plane in planes for name in plane.spec.korc.service_registrations.allowed_namespaces)
     known.discard((namespace, cluster))
     typed = place(namespace, cluster)
-    error = f"nothing was changed: no plane assigns {typed}, and none has children of its orders."
+    error = f"nothing was changed: no ControlPlane has an assignment or provisioned resources for {typed}."
 
     if cluster and all(other != cluster for _, other in known):
-        error += f" No plane names a cluster {cluster}."
+        error += f" No ControlPlane refers to cluster {cluster}."
     # A namespace of the same name on another cluster may be another team's, so it is named and not suggested.
     if its_clusters := sorted(other or MANAGEMENT for name, other in known if name == namespace):
-        return f"{error} A namespace {namespace} has access on these clusters: {', '.join(its_clusters)}."
+        return f"{error} A namespace named {namespace} has access on these clusters: {', '.join(its_clusters)}."
     if similar := difflib.get_close_matches(typed, [place(*other) for other in known]):
         return f"{error} Did you mean {' or '.join(similar)}?"
     return error

@@ -48,7 +48,7 @@ class Project(Model):
 
     @property
     def exemption(self) -> str:
-        return f"Project {self.name} ({self.id}) is not disabled, because {self.order} has not made it."
+        return f"Project {self.name} ({self.id}) is not disabled, because {self.order} did not create it."
 
 
 async def read_projects(
@@ -95,7 +95,10 @@ async def _list_projects(management: Cluster, plane_namespace: str) -> list[Obje
     except ClusterError as error:
         if error.status != 403:
             raise
-    complain("warning: orders of other planes may use the projects too; you may not list those of all namespaces")
+    complain(
+        "warning: orders of other ControlPlanes may also use the projects; you do not have permission to list K-ORC"
+        " Projects in all namespaces"
+    )
     return list((await management.list(KORC_PROJECT, plane_namespace))["items"])
 
 

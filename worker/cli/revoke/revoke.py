@@ -31,18 +31,20 @@ from workflows.declaration.steps import cutoffs_for
 
 _POLL_SECONDS = 0.5
 _UNANSWERED_SECONDS = 15.0
-_STATE_WIDTH = 11
-_NO_WORKER = "no worker has answered. The request is recorded, and `c5c3-orders doctor` checks watcher and worker"
-_NO_PLANE = "it has no ControlPlane. The request is recorded, and is carried out once there is one"
-
-_TOKENS = "Earlier tokens may work until the caches of Keystone and the services expire, by default within 15 minutes."
-_OTHER_ROLES = (
-    "Roles that no order has made still work, such as those that people were given by hand. `c5c3-orders audit` lists"
-    " them, and --disable-projects locks everybody out of the projects that the orders have made."
+_STATE_WIDTH = 14
+_NO_WORKER = (
+    "no worker has responded. The request is recorded. Run `c5c3-orders doctor` to check the watcher and worker"
 )
-_OTHER_ROLES_ELSEWHERE = "Roles that no order has made still work on every project that is enabled."
+_NO_PLANE = "this namespace has no ControlPlane. The request is recorded, and will be processed once it has one"
+
+_TOKENS = "Existing tokens may work until the Keystone and service caches expire, by default within 15 minutes."
+_OTHER_ROLES = (
+    "Roles that were not granted by an order still work, such as manually assigned ones. `c5c3-orders audit` lists"
+    " them, and --disable-projects locks everyone out of the projects that the orders created."
+)
+_OTHER_ROLES_ELSEWHERE = "Roles that were not granted by an order still work on every enabled project."
 _SHARED_ROLES = "A group keeps or regains a role that another namespace has ordered too."
-_EVENTS = "The events in its database schemas go on running."
+_EVENTS = "Scheduled events in the tenant's database schemas keep running."
 _DELETIONS = "The tenant can delete its orders, and with them its data, until you remove its RoleBindings."
 
 
@@ -142,25 +144,27 @@ def _preview(registry: Registry, planned: Sequence[Plan], others: Sequence[str])
         request = plan.request
         where = f"cluster {request.cluster}" if request.cluster else "the management cluster"
         tenant = f"namespace {request.namespace} on {where}"
-        planes = ", ".join(plane.key for plane in plan.planes) or f"the planes in {request.plane_namespace}"
+        planes = ", ".join(plane.key for plane in plan.planes) or f"the ControlPlanes in {request.plane_namespace}"
         if request.undo:
-            lines.append(f"This gives {tenant} its access to {planes} back, with new credentials.")
+            lines.append(f"This restores access to {planes} for {tenant}, with new credentials.")
             continue
-        lines.append(f"This ends the access of {tenant} to {planes}, and refuses its orders. It deletes no data.")
+        lines.append(f"This revokes access to {planes} for {tenant}, and rejects its orders. No data is deleted.")
         for order in plan.orders:
             purposes = ", ".join(cutoff.purpose for cutoff in cutoffs_for(request, registry[order.kind].cutoffs))
             lines.append(f"- {order.kind} {order.name}: {purposes}")
         lines += [f"warning: {project.side_effect}" for project in plan.projects if project.also_locks_out]
         if any(request.namespace in (plane.namespace, *plane.spec.services.namespaces) for plane in plan.planes):
-            lines.append(f"warning: {request.namespace} belongs to the plane itself, whose own services may stop")
+            lines.append(
+                f"warning: {request.namespace} belongs to the ControlPlane itself, whose own services may stop working"
+            )
     if others and not planned[0].request.undo:
-        lines.append(f"This does not concern {', '.join(others)}.")
+        lines.append(f"This does not affect {', '.join(others)}.")
     return lines
 
 
 def _confirm() -> None:
     if not sys.stdin.isatty():
-        raise NotDone("nothing was changed, because there is no terminal to ask on. Add --yes", 2)
+        raise NotDone("nothing was changed, because confirmation requires a terminal. Add --yes", 2)
     print("Continue? [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
         raise NotDone("nothing was changed")
@@ -216,7 +220,9 @@ async def _reread(management: Cluster, request: _Request) -> _Request:
         return request if error.transient else replace(request, failure=str(error))
     current = Lockout.of(lease) if lease else None
     if current is None:
-        return replace(request, failure=f"Lease {lockout.name} with the request was deleted. Run this again")
+        return replace(
+            request, failure=f"Lease {lockout.name}, which recorded the request, was deleted. Run the command again"
+        )
     if current.undo != lockout.undo:
         other = "c5c3-orders revoke --undo" if current.undo else "c5c3-orders revoke"
         return replace(request, failure=f"another `{other}` has replaced this request")
@@ -252,7 +258,10 @@ def _overlooked(projects: Sequence[Project], lockout: Lockout) -> list[Access]:
     if lockout.report is None or not lockout.settled or lockout.report.omitted:
         return []
     reported = {(access.order, access.what) for access in lockout.report.accesses}
-    message = "The worker has not disabled it. Either its order was deleted meanwhile, or the worker is too old."
+    message = (
+        "The worker did not disable this project. Either its order has since been deleted, or the worker version is"
+        " too old."
+    )
     return [
         Access(order=project.order, what=project.title, final=True, message=message)
         for project in projects
@@ -276,7 +285,7 @@ def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
 
 def _show(result: Revoked, requests: Sequence[_Request], tenant: str, plane: str | None) -> None:
     if not requests:
-        print(f"{tenant} is not revoked. If its Lease was deleted by hand, revoke it again and then undo that.")
+        print(f"{tenant} is not revoked. If its Lease was deleted manually, revoke it again and then use --undo.")
         return
     accesses = [access for outcome in result.lockouts for access in outcome.accesses]
     for access in sorted(accesses, key=lambda access: (not access.done, access.order, access.what)):
@@ -289,12 +298,10 @@ def _show(result: Revoked, requests: Sequence[_Request], tenant: str, plane: str
     print(plain(_conclusion(result, requests, tenant)))
     if result.undo or all(request.failure for request in requests):
         return
-    print("What stays:")
+    print("What remains:")
     for sentence in result.stays:
         print(plain(f"- {sentence}"))
-    print(
-        plain(f"To give the access back: {requests[0].lockout.undo_command}" + (f" --plane {plane}" if plane else ""))
-    )
+    print(plain(f"To restore access: {requests[0].lockout.undo_command}" + (f" --plane {plane}" if plane else "")))
 
 
 def _show_access(access: Access, *, undo: bool) -> None:
@@ -311,17 +318,17 @@ def _state(access: Access, *, undo: bool) -> str:
     if access.pending:
         return "waiting"
     if undo:
-        return "back" if access.done else "not back"
-    return "ended" if access.done else "not ended"
+        return "restored" if access.done else "not restored"
+    return "revoked" if access.done else "not revoked"
 
 
 def _conclusion(result: Revoked, requests: Sequence[_Request], tenant: str) -> str:
     if any(request.is_open for request in requests):
-        return "Timed out. The request stays, and the worker goes on with it. Run the command again to wait for that."
+        return "Timed out. The operation continues in the background. Run the command again to wait for it."
     if failed := [request.lockout.plane_namespace for request in requests if request.failure]:
-        state = "is not back" if result.undo else "may not have ended"
-        return f"The access of {tenant} to the planes in {', '.join(failed)} {state}."
+        state = "was not restored" if result.undo else "may not have been revoked"
+        return f"Access for {tenant} to the ControlPlanes in {', '.join(failed)} {state}."
     end = "." if result.complete else ", except as listed above."
     if result.undo:
-        return f"{tenant} has its access back{end}"
-    return f"The access that {tenant} has ordered has ended{end}"
+        return f"Restored access for namespace {tenant}{end}"
+    return f"Revoked all access provisioned for namespace {tenant}{end}"

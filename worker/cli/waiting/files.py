@@ -47,7 +47,7 @@ def orders(known: Sequence[Kind], paths: Sequence[str], *, recursive: bool) -> l
                 raise click.UsageError(f"{source} has a {manifest['kind']} without metadata.name.")
             namespace = meta.get("namespace") or ""
             if not isinstance(namespace, str):
-                raise click.UsageError(f"{source} has a {manifest['kind']} whose metadata.namespace is not a text.")
+                raise click.UsageError(f"{source} has a {manifest['kind']} whose metadata.namespace is not a string.")
             declared.append(Declared(manifest["kind"], namespace, meta["name"]))
     if not declared:
         raise click.UsageError(f"There is no order in {', '.join(map(_title, paths))}.")
@@ -79,10 +79,10 @@ def _is_order(known: Sequence[Kind], source: str, manifest: dict[str, Any]) -> b
     has_spec_of_order = names_plane and (in_our_group or not group)  # other operators have a controlPlaneRef too
     if lacks_kind or has_spec_of_order:
         kinds = ", ".join(kind.kind for kind in known)
-        raise click.UsageError(f"{source} has {subject}, which is no order. The kinds are {kinds}.")
+        raise click.UsageError(f"{source} has {subject}, which is not an order. Valid kinds: {kinds}.")
     # CobaltCore has further kinds in the group, and other operators have kinds of the same name.
     if in_our_group or name.lower() in spellings:
-        complain(f"warning: {source} has {subject}, which is no order and is skipped")
+        complain(f"warning: {source} has {subject}, which is not an order and is skipped")
     return False
 
 

@@ -83,7 +83,7 @@ def _late_orders(awaited: Sequence[_Awaited], timeout: float) -> list[str]:
             continue
         name = order.ref.workflow_id
         first = first_with.setdefault(order.obstacle, name)
-        obstacle = order.obstacle if first == name else f"as for {first}"
+        obstacle = order.obstacle if first == name else f"same reason as for {first}"
         lines.append(f"{name} is not {order.state} after {timeout:g} s: {obstacle}")
     return lines
 
@@ -181,9 +181,9 @@ def _warn_of_rotation(reach: Reach, ref: OrderRef, order: orders.Order) -> None:
     kind = reach.registry[ref.kind]
     if rotations.waits_for_rotation(order, kind):
         in_grace = kind.credential is not None and kind.credential(order.spec, order.status).waits
-        cause = " for the end of a grace period" if in_grace else ""
+        cause = " for a grace period to end" if in_grace else ""
         name = ref.workflow_id
-        complain(f"warning: the requested rotation of {name} still waits{cause}. See: c5c3-orders explain {name}")
+        complain(f"warning: the requested rotation of {name} is still waiting{cause}. See: c5c3-orders explain {name}")
 
 
 def _obstacle(kind: Kind, raw: Object, goal: Goal) -> str:
