@@ -33,7 +33,24 @@ def test_doctor_compares_versions_numerically_with_the_supported_range(
     (check,) = versions.OPENBAO.checks(version, "server")
     assert check.state is state
     assert words in check.text
-    assert ("2.6.2 to 2.7" in check.remedy) == (state is CheckState.WARN)
+    assert ("2.6.2 to 2.7" in check.remedy) == (words == "is older")
+    assert ("2.6.2 to 2.7" in check.text) == (words == "is newer")
+
+
+@pytest.mark.parametrize("system", versions.SYSTEMS, ids=lambda system: system.name)
+def test_newer_version_is_untested_and_gets_no_advice_to_downgrade(system: versions.SupportedSystem) -> None:
+    (check,) = system.checks("99.0.0", "server")
+    assert check.state is CheckState.WARN
+    assert system.newest not in check.remedy
+    assert "untested" in check.text
+    assert "c5c3-orders selftest" in check.remedy
+
+
+@pytest.mark.parametrize("system", versions.SYSTEMS, ids=lambda system: system.name)
+def test_older_version_gets_advice_to_upgrade(system: versions.SupportedSystem) -> None:
+    (check,) = system.checks("0.1.0", "server")
+    assert check.state is CheckState.WARN
+    assert check.remedy == f"upgrade it ({system.supported})"
 
 
 @pytest.mark.parametrize("text", ["", "latest", "commit-ae54590", "1234567", "v2"])

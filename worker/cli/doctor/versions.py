@@ -24,6 +24,10 @@ AREA = "versions"
 
 _RESYNC_PERIOD = re.compile(r"-default-resync-period[= ]['\"]?([^\s'\"]+)")
 _ZERO = re.compile(r"0[0.a-zµ]*")
+_RUN_SELFTEST = (
+    "run `c5c3-orders selftest -n NAMESPACE --plane NAMESPACE/NAME` to test your installation. It does not cover"
+    " databases, vhosts or services, so test those with an order of your own"
+)
 
 
 @dataclass(frozen=True)
@@ -52,8 +56,9 @@ class SupportedSystem:
         if numbers < _numbers(self.oldest):
             return [warn(AREA, f"{subject} is older than supported", f"upgrade it ({self.supported})")]
         if numbers[:2] > _numbers(self.newest):
-            remedy = f"use {self.supported}, or try orders on a test cluster first"
-            return [warn(AREA, f"{subject} is newer than supported", remedy)]
+            # A downgrade is never advised, because some projects maintain only their latest release.
+            text = f"{subject} is untested, because it is newer than the supported versions ({self.supported})"
+            return [warn(AREA, text, _RUN_SELFTEST)]
         return [ok(AREA, f"{subject} is supported")]
 
 
