@@ -38,7 +38,7 @@ async def deliver_if_replaced(
         return decision
     if delivery.writes:
         ctx.note_skipped_write()
-    message = f"{decision.verdict.message} The new password has yet to be delivered: {delivery.verdict.message}"
+    message = f"{decision.verdict.message} The new password has not been delivered yet: {delivery.verdict.message}"
     return replace(decision, verdict=decision.verdict.model_copy(update={"message": message}))
 
 

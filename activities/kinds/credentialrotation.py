@@ -75,7 +75,7 @@ async def rotate_credential(ctx: StepContext) -> Decision:
         # The start is recorded once for each spec, so that a retry does not take the new credential for the old one.
         if status.last_triggered_generation != order.generation:
             await _record_start(ctx, live["metadata"]["resourceVersion"], decision.replaces, credential.target)
-        await _record_event(ctx, "RotationNudged", f"{credential.target.title} is to be replaced.")
+        await _record_event(ctx, "RotationNudged", f"{credential.target.title} will be replaced.")
         await credential.request()
     if decision.replaces:
         return Decision(verdict=decision.verdict)
@@ -201,5 +201,5 @@ async def _record_event(ctx: StepContext, reason: str, message: str) -> None:
     except Conflict:  # an earlier attempt has created it
         return
     except ClusterError as error:  # a quota on events must not stop a rotation
-        _log.warning("the event %s was not recorded: %s", reason, error, extra=ctx.log)
+        _log.warning("failed to record event %s: %s", reason, error, extra=ctx.log)
     _log.info("%s: %s", reason, message, extra=ctx.log)

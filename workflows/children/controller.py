@@ -84,7 +84,7 @@ class Controller:
 
     def describe(self, child: Child) -> str:
         """Returns why a deleted child still exists: its finalizers, and the controller's latest message."""
-        cause = f"held by {', '.join(child.metadata.finalizers) or 'no finalizer'}"
+        cause = f"finalizers: {', '.join(child.metadata.finalizers) or 'none'}"
         ready = find(child.status.conditions, "Ready")
         if ready is not None and ready.status != "True":
             cause += f"; {self.name}: {ready.message}"

@@ -81,7 +81,7 @@ def decide_removal(
             writes += [new for new in state.writes if new not in writes]  # children may wait for the same write
             left.append(f"{mention(body)} to be deleted: {state.message}")
             continue
-        left.append(f"{mention(body)} to be gone ({controller.describe(child)})")
+        left.append(f"{mention(body)} to be removed ({controller.describe(child)})")
     # Without the ControlPlane, most controllers have lost their credentials, so waiting for them is pointless.
     can_finish = plane is not None or any(_controller_of(child, controllers).outlasts_plane for child in leaving)
     return Removing(writes=tuple(writes), left=tuple(left), linger=bool(left) and can_finish)
@@ -122,5 +122,5 @@ def _is_delivered(child: Child, marks: Marks) -> bool:
 def _delete(child: Child, marks: Marks) -> Write:
     log = ""
     if _is_delivered(child, marks) and child.metadata.finalizers:
-        log = f"the delivered Secret stays, held by {', '.join(child.metadata.finalizers)}"
+        log = f"deletion of the delivered Secret is blocked by {', '.join(child.metadata.finalizers)}"
     return write(Act.DELETE, reference_to(child), log=log)

@@ -45,11 +45,11 @@ def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     child = seen.of(wanted)
     apply = (write(Act.APPLY, wanted),)
     if child is None:
-        return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has yet to be created.", writes=apply)
+        return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has not been created yet.", writes=apply)
     if unwritable := foreign_or_deleting(child, marks):
         return unwritable
     if not as_declared(child, wanted):
-        message = f"{mention(wanted)} has yet to be brought up to date."
+        message = f"{mention(wanted)} has not been updated yet."
         return ChildState(phase=Phase.WAITING, message=message, writes=apply, child=child)
     return ChildState(phase=Phase.READY, child=child)
 
@@ -61,8 +61,8 @@ def foreign_or_deleting(child: Child, marks: Marks) -> ChildState | None:
         message = describe_foreign_child(child.kind, meta.namespace, meta.name, is_import="import" in child.spec)
         return ChildState(phase=Phase.REFUSED, message=message)
     if child.deleting:
-        held = f" (held by {', '.join(meta.finalizers)})" if meta.finalizers else ""
-        message = f"{mention(reference_to(child))} is being deleted{held}; it is created again once it is gone."
+        held = f" (blocked by {', '.join(meta.finalizers)})" if meta.finalizers else ""
+        message = f"{mention(reference_to(child))} is being deleted{held} and will be recreated afterward."
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     return None
 
@@ -92,7 +92,7 @@ def ready_detail(child: Child | None, controller: str = "") -> str:
     """Quotes the child's `Ready` condition for the end of a message, such as ` (Failed: no connection)`."""
     ready = find(child.status.conditions, "Ready") if child else None
     if ready is None:
-        return f" ({controller or 'its controller'} has not reported on it yet)"
+        return f" ({controller or 'its controller'} has not reported a status yet)"
     return f" ({': '.join(filter(None, (controller, ready.reason, ready.message)))})"
 
 

@@ -43,7 +43,7 @@ def decide(
     if target.missing:
         return RotationDecision(target.missing)
     if not spec.re_mint:
-        return _done(reasons.NOT_NEEDED, f"{target.title} stays as it is, because reMint is not set.")
+        return _done(reasons.NOT_NEEDED, f"{target.title} was not rotated because reMint is not set.")
     if obstacle := target.paused or target.blocker:
         return RotationDecision(obstacle)
     return _waiting(target, target.current, request=True)
@@ -58,7 +58,10 @@ def _after_request(status: CredentialRotationStatus, target: Target) -> Rotation
         ready = find(status.conditions, reasons.READY)
         if ready is not None and ready.reason == reasons.TRIGGERED:
             return _replaced(target)
-        return _done(reasons.NOT_NEEDED, "This reMint has been carried out. Any edit of the spec requests another.")
+        return _done(
+            reasons.NOT_NEEDED,
+            "The rotation requested by reMint is complete. Any edit of the spec requests another rotation.",
+        )
     if target.works and target.current not in ("", status.replaces):
         return _replaced(target)
     if target.paused:
@@ -79,8 +82,8 @@ def _waiting(target: Target, replaces: str, *, request: bool) -> RotationDecisio
 
 def _replaced(target: Target) -> RotationDecision:
     message = (
-        f"{target.title} has been replaced. This object can stay, and does nothing more until its spec is edited. A new"
-        " copy rotates again, so remove it from Git before you delete it."
+        f"{target.title} has been replaced. This CredentialRotation has no further effect until its spec is edited."
+        " Recreating it triggers another rotation, so remove it from Git before you delete it."
     )
     return _done(reasons.TRIGGERED, message)
 

@@ -56,11 +56,15 @@ def false_verdict(reason: str, message: str, *, final: bool = False) -> Verdict:
 def only_plane(namespace: str, planes: Sequence[ControlPlane]) -> ControlPlane | Verdict:
     """Returns the namespace's ControlPlane, or the False condition if it has none or several."""
     if not planes:
-        message = f"Namespace {namespace} has no ControlPlane; create the rotation beside it."
+        message = (
+            f"Namespace {namespace} has no ControlPlane. Create the CredentialRotation in the ControlPlane's namespace."
+        )
         return false_verdict(reasons.NO_PLANE, message)
     if len(planes) > 1:
         names = ", ".join(sorted(plane.metadata.name for plane in planes))
-        message = f"Namespace {namespace} has several ControlPlanes ({names}), so it is unknown which one is meant."
+        message = (
+            f"Namespace {namespace} has several ControlPlanes ({names}), so the target of the rotation is ambiguous."
+        )
         return false_verdict(reasons.AMBIGUOUS_PLANE, message, final=True)
     return planes[0]
 
@@ -80,8 +84,8 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
         message = f"{title} does not exist."
         if served:
             message = (
-                f"ControlPlane {plane.key} is served by c5c3-orders, which makes no admin application credential. To"
-                " replace its login, change its Secret, and delete this rotation."
+                f"ControlPlane {plane.key} is managed by c5c3-orders, which does not create an admin application"
+                " credential. To replace its admin credential, update its Secret and delete this rotation."
             )
         missing = false_verdict(reasons.WAITING_FOR_CREDENTIAL, message)
         return Target(title=title, current="", works=False, missing=missing, cause=message)
@@ -89,14 +93,16 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
     if live.deleting:
         blocker = false_verdict(reasons.WAITING_FOR_CREDENTIAL, f"{title} is being deleted.")
     elif not is_true(plane.status.conditions, "KORCReady"):
-        blocker = false_verdict(reasons.WAITING_FOR_CREDENTIAL, f"KORCReady of ControlPlane {plane.key} is not True.")
+        blocker = false_verdict(
+            reasons.WAITING_FOR_CREDENTIAL, f"ControlPlane {plane.key} does not report KORCReady=True."
+        )
     return Target(
         title=title,
         current=live.metadata.uid,
         works=korc.available(live) and not live.deleting,
         blocker=blocker,
         paused=_paused(f"ControlPlane {plane.key}") if plane.paused else None,
-        cause="The plane's operator replaces it, and has to be running.",
+        cause="CobaltCore's operator performs the rotation, so it must be running.",
     )
 
 
@@ -143,7 +149,7 @@ def account(
         missing=not_made_yet if user is None else None,
         blocker=blocker,
         paused=_account_paused(service, key, plane),
-        cause=f"Its AccountReady reads: {ready.message}" if ready else "",
+        cause=f"The service's AccountReady condition reports: {ready.message}" if ready else "",
     )
 
 
@@ -161,4 +167,6 @@ def _account_paused(service: Body, key: str, plane: ControlPlane) -> Verdict | N
 
 
 def _paused(owner: str) -> Verdict:
-    return false_verdict(reasons.PAUSED, f"The annotation {PAUSED} on {owner} stops the rotation until it is removed.")
+    return false_verdict(
+        reasons.PAUSED, f"The rotation is paused until the annotation {PAUSED} is removed from {owner}."
+    )

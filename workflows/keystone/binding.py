@@ -12,11 +12,14 @@ from workflows.reconcile.decision import Act, write
 from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.ownership import Marks
 
-NO_LOGINS = "no ordered login can work in a project, because K-ORC lacks RoleAssignment and so cannot grant roles"
+NO_LOGINS = (
+    "ordered users and credentials cannot access any project, because K-ORC lacks RoleAssignment and so cannot grant"
+    " roles"
+)
 NEEDED_KORC = "K-ORC v3.0-pre1 or newer"
 UNSERVED = (
-    f"cannot be bound: the management cluster does not serve RoleAssignment ({KORC_GROUP}/v1alpha1). Install a K-ORC"
-    " that has it, with its CustomResourceDefinition"
+    f"cannot be assigned: the management cluster has no RoleAssignment CRD ({KORC_GROUP}/v1alpha1). Install a K-ORC"
+    " version that includes this CRD"
 )
 
 
@@ -32,7 +35,7 @@ def decide_binding(
     """
     role = decide_child(imported, marks, seen)
     if role.child is not None and korc.stalled(role.child, seen.now):
-        hint = "(K-ORC has not found it for minutes, so it may not exist in Keystone)"
+        hint = "(K-ORC has not found it after several minutes, so it may not exist in Keystone)"
         role = replace(role, message=f"{role.message} {hint}")
 
     if repeating := repeat_if_lost(role, imported, assigned, marks, seen):
@@ -66,4 +69,4 @@ def repeat_if_lost(state: ChildState, imported: Body, assigned: Body, marks: Mar
         writes.append(write(Act.DELETE, imported))
     elif not assignment.deleting:
         writes.append(write(Act.DELETE, assigned))
-    return replace(state, message=f"{state.message} (the import is about to be repeated)", writes=tuple(writes))
+    return replace(state, message=f"{state.message} (the import will be retried)", writes=tuple(writes))

@@ -35,11 +35,11 @@ PROBING = "ProbingForCollision"
 """The reason with which every kind reports that a probe has no result yet."""
 
 _READ_ONLY_DOMAIN = (
-    " Keystone creates no users in an LDAP domain. If the plane's domain is one, its admin needs a project in an SQL"
-    " domain."
+    " Keystone cannot create users in an LDAP domain. If the ControlPlane's domain uses LDAP, its admin needs a"
+    " project in an SQL domain."
 )
 _NO_LOGIN = {"secretName": "c5c3-let-go", "cloudName": "none"}
-_DETACHED = "detached a resource in Keystone that may not be the order's: it stays when the child is deleted"
+_DETACHED = "detached a Keystone resource that this order may not own, so it is kept when the child is deleted"
 
 
 # -- states -----------------------------------------------------------------------------------------------------------
@@ -99,7 +99,7 @@ def check_writable(child: Child, wanted: Body, marks: Marks, seen: Seen) -> Chil
     if _is_held_for_other_orders(child, seen):
         message += (
             " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
-            " create them again afterwards."
+            " create them again afterward."
         )
     writes: list[Write] = []
     for dependent in _blocking_dependents(child, marks, seen):
@@ -118,7 +118,10 @@ def check_has_finalizer(child: Child, now: datetime) -> ChildState | None:
         return None
     # K-ORC skips an object whose status is complete. Its first write after the wake-up restores the finalizer.
     wake = (unlatch(child, now),) if find(child.status.conditions, "Progressing") else ()
-    message = "It has lost K-ORC's finalizer, so its resource would stay. K-ORC has yet to set the finalizer again."
+    message = (
+        "K-ORC's finalizer is missing, so deleting the object would leave its resource in Keystone. Waiting for K-ORC"
+        " to restore the finalizer."
+    )
     return ChildState(phase=Phase.WAITING, message=message, writes=wake, child=child)
 
 
@@ -131,8 +134,8 @@ def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None
     for other in seen.children.values():
         if other.deleting and _refers(spec, other) and marks.own(other.metadata):
             message = (
-                f"{mention(wanted)} has yet to be created, once {other.kind} {other.metadata.name} is gone and has been"
-                " created again."
+                f"{mention(wanted)} will be created after {other.kind} {other.metadata.name} has been deleted and"
+                " recreated."
             )
             return ChildState(phase=Phase.WAITING, message=message, child=other)
     return None
@@ -162,17 +165,17 @@ def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
     """Makes K-ORC retry if it has updated a resource but failed to read it back. Returns None for any other child."""
     if not korc.refresh_overdue(child, seen.now) or not korc.unlatch_due(child, seen):
         return None
-    message = f"{mention(reference_to(child))} was updated, and K-ORC has yet to read it again."
+    message = f"{mention(reference_to(child))} was updated. Waiting for K-ORC to refresh its status."
     return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
 
 
 def retry_latched(child: Child, seen: Seen) -> ChildState:
     """Returns FAILED with K-ORC's terminal error. Once the backoff has passed, it adds the write that retries."""
-    message = f"K-ORC has stopped on {mention(reference_to(child))}: {korc.terminal_error(child)}"
+    message = f"K-ORC has stopped reconciling {mention(reference_to(child))}: {korc.terminal_error(child)}"
     if not korc.unlatch_due(child, seen):
-        return ChildState(phase=Phase.FAILED, message=f"{message} (tried again after a pause)", child=child)
+        return ChildState(phase=Phase.FAILED, message=f"{message} (will retry after a delay)", child=child)
     retry = unlatch(child, seen.now)
-    return ChildState(phase=Phase.FAILED, message=f"{message} (tried again now)", writes=(retry,), child=child)
+    return ChildState(phase=Phase.FAILED, message=f"{message} (retrying now)", writes=(retry,), child=child)
 
 
 # -- conditions -------------------------------------------------------------------------------------------------------
@@ -342,7 +345,7 @@ def _wait_for_dependencies(wanted: Body, seen: Seen, joins: Mapping[str, Body]) 
     """
     for dependency in joins.values():
         if not _is_usable(seen.of(dependency)):
-            message = f"{mention(wanted)} has yet to be created, once {mention(dependency)} is Available."
+            message = f"{mention(wanted)} will be created once {mention(dependency)} is Available."
             return ChildState(phase=Phase.WAITING, message=message)
     return None
 
@@ -370,8 +373,9 @@ def _recreate_if_outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping
         if former_id and live.status.id and former_id != live.status.id:
             body = reference_to(child)
             message = (
-                f"{mention(body)} refers to a {live.kind} that is gone from Keystone ({field} {former_id})."
-                f" {mention(dependency)} now has the id {live.status.id}, so it is deleted and created again."
+                f"{mention(body)} refers to a {live.kind} that no longer exists in Keystone ({field} {former_id})."
+                f" {mention(dependency)} now has ID {live.status.id}, so the {child.kind} will be deleted and"
+                " recreated."
             )
             return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, body),), child=child)
     return None

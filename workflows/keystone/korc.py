@@ -110,8 +110,8 @@ def restored_finalizers(child: Child) -> dict[str, str]:
 def describe_restored(child: Child) -> str:
     """Returns a clause with the remedy for each finalizer that a restore has set. Empty if there is none."""
     return "".join(
-        f"; {setter} has set the finalizer {name}, which K-ORC does not remove. Remove it once the resource is gone"
-        " from Keystone"
+        f"; {setter} has set the finalizer {name}, which K-ORC does not remove. Remove it once the resource no longer"
+        " exists in Keystone"
         for name, setter in restored_finalizers(child).items()
     )
 
@@ -263,12 +263,12 @@ def latest_message(child: Child) -> str:
     """Returns K-ORC's latest message on a child that is not ready, or a sentence saying that there is none yet."""
     progressing = find(child.status.conditions, "Progressing")
     if progressing is not None and progressing.reason == "Success" and not idle(child):
-        return "K-ORC has not reported on its latest change yet"  # that success was for an earlier spec
+        return "K-ORC has not reported a status for the latest change yet"  # that success was for an earlier spec
     for type_ in ("Progressing", "Available"):
         condition = find(child.status.conditions, type_)
         if condition is not None and condition.message:
             return condition.message
-    return "K-ORC has not reported on it yet"
+    return "K-ORC has not reported a status yet"
 
 
 def quoted(child: Child) -> str:

@@ -63,12 +63,14 @@ def check_shared(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
     if not is_marked and not is_shared(child, seen):
         return None
     if adoption.is_interim(child):  # nothing was delivered yet, so the order can start again
-        message = f"{mention(probed.child)} has adopted the resource of another order. It is detached and made again."
+        message = (
+            f"{mention(probed.child)} has adopted the resource of another order. It will be detached and recreated."
+        )
         return ChildState(phase=Phase.WAITING, message=message, writes=(abandon(child, probed.child),))
 
     message = (
-        f"{probed.wording.subject} ({child.status.id}) was given to two orders, so the owners of both may have its"
-        " password. Nothing is written for either. Delete both orders and create this one again; the last deletion"
+        f"{probed.wording.subject} ({child.status.id}) is shared by two orders, so the owners of both may have its"
+        " password. Neither order is being reconciled. Delete both orders and create this one again; the last deletion"
         " removes the user."
     )
     # The mark keeps the collision after the other order is deleted, because its owner may still have the password.

@@ -104,13 +104,16 @@ def check_reference(
     referenced = _REFERENCED[noun]
     named = f"{referenced.kind} {inputs.ref.namespace}/{name}"
     if not orders:
-        message = f"{named} does not exist on {inputs.ref.location}; the order is served once it does."
+        message = f"{named} does not exist on {inputs.ref.location}. This order is waiting for it to be created."
         return not_ready(type_, referenced.not_found, message, REFRESH_SECONDS)
     (order,) = orders
 
     plane = "/".join(plane_of(order))
     if plane != inputs.order.plane_key:
-        message = f"{named} names ControlPlane {plane}, and this order {inputs.order.plane_key}; they must be equal."
+        message = (
+            f"{named} refers to ControlPlane {plane}, but this order refers to {inputs.order.plane_key}. Both must use"
+            " the same ControlPlane."
+        )
         return not_ready(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
     if cause := _why_not_ready(order, referenced.condition, by_name=by_name):
         return not_ready(type_, referenced.waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
@@ -134,8 +137,8 @@ def check_withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
     if any(condition_of(order, "AssignmentReady").get("reason") != findings.MISSING for order in orders):
         return None
     message = (
-        f"The user has no role on the project, because KeystoneRoleAssignment {orders[0]['metadata']['name']!r} reads"
-        f" {findings.MISSING}. The order goes on once that is undone."
+        f"The user has no role on the project, because KeystoneRoleAssignment {orders[0]['metadata']['name']!r}"
+        f" reports {findings.MISSING}. The order resumes once the role is restored."
     )
     return not_ready(type_, NO_ROLE, message, REFRESH_SECONDS)
 
@@ -187,7 +190,7 @@ def _why_not_ready(order: Body, type_: str, *, by_name: bool) -> str:
         return "not reconciled yet"
     if _is_usable(order, condition, by_name=by_name):
         return ""
-    cause = f"its {type_} reads {condition.get('reason')}"
+    cause = f"its {type_} condition reports {condition.get('reason')}"
     if is_paused(order["metadata"].get("annotations")):
         return f"it is paused, and {cause}"
     return cause

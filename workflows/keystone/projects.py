@@ -26,11 +26,11 @@ The order that has made the project finds its users by it.
 """
 
 ACCEPT_RENAME = (
-    "To accept the new name instead, delete this order with deletionPolicy: Retain, have the platform team allow the"
+    "To accept the new name instead, delete this order with deletionPolicy: Retain, ask the platform team to allow the"
     " project under that name, and order it with existing: true."
 )
 ACCEPT_DOMAIN_RENAME = (
-    "To accept a new name of the domain instead, have the platform team allow the project in that domain, and edit"
+    "To accept a new domain name instead, ask the platform team to allow the project in that domain, and edit"
     " domainName in this order."
 )
 

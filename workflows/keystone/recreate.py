@@ -19,7 +19,7 @@ def resource(spec: KeystoneServiceSpec, child: Child, *, project_is_gone: bool) 
         return catalog(spec)
     steps = account(spec, project_is_gone=project_is_gone)
     if "import" in child.spec:
-        return f"First create a project of that name. {steps}"
+        return f"First create a project with that name. {steps}"
     return steps
 
 
@@ -37,8 +37,8 @@ def account(spec: KeystoneServiceSpec, *, project_is_gone: bool) -> str:
     if project_is_gone or spec.account is None or not spec.account.project.create:
         return f"{steps} This replaces the user and its credentials."
     return (
-        f"{steps} This replaces the user, and also deletes project {spec.account.project.name!r}. The new project has"
-        " another ID, so move its resources first."
+        f"{steps} This replaces the user, and also deletes project {spec.account.project.name!r}. The new project will"
+        " have a different ID, so move your resources out of the current project first."
     )
 
 

@@ -61,16 +61,16 @@ def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]
     if not membership.granted(assignments):
         spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
         message = (
-            f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of KeystoneUser"
-            f" {spec.user_ref.name!r} on KeystoneProject {spec.project_ref.name!r}; the credential is made once one"
-            " has."
+            f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has assigned a role to KeystoneUser"
+            f" {spec.user_ref.name!r} on KeystoneProject {spec.project_ref.name!r}. The credential will be created"
+            " once a role is assigned."
         )
         return not_ready(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
 
     # A credential keeps the roles that it was made with. So the first one waits for all that were ordered with it.
     pending = _pending_assignment(assignments)
     if pending and not inputs.order.status.get("credentialID"):
-        message = f"KeystoneRoleAssignment {pending!r} is about to bind another role."
+        message = f"Waiting for KeystoneRoleAssignment {pending!r} to assign another role."
         return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING, message)
     return None
 
@@ -108,14 +108,15 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
         role = assignment["spec"]["role"]
         if consent is None or role not in consent.allowed_roles:
             message = (
-                f"No new credential is made while KeystoneRoleAssignment {assignment['metadata']['name']!r} binds the"
-                f" role {role!r}, which ControlPlane {inputs.order.plane_key} no longer allows. Delete that order."
+                f"Cannot create a new credential while KeystoneRoleAssignment {assignment['metadata']['name']!r}"
+                f" assigns the role {role!r}, which ControlPlane {inputs.order.plane_key} no longer allows. Delete"
+                " that order."
             )
             return not_ready(reasons.CREDENTIAL_READY, reasons.ROLE_NOT_ALLOWED, message, REFRESH_SECONDS)
     if all(map(_is_deleting, bound)):
         message = (
-            "No new credential is made while the user's last role on the project is being deleted. Delete this order"
-            " too, or order another role."
+            "Cannot create a new credential while the user's last role on the project is being deleted. Delete this"
+            " order too, or order another role."
         )
         return not_ready(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
     return None

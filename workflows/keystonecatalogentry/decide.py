@@ -81,8 +81,11 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
         return gates.assignment(order, plane_key, plane)
     return gates.Gate(
         reason=reasons.NOT_ALLOWED,
-        message=f"ControlPlane {plane_key} assigns namespace {order.namespace!r} on {order.location} without"
-        " allowCatalogEntries (spec.namespaceAssignments); the order is frozen until that is set to true.",
+        message=(
+            f"ControlPlane {plane_key} does not allow catalog entries for namespace {order.namespace!r} on"
+            f" {order.location}. The order is frozen until allowCatalogEntries is set to true for that namespace in"
+            " spec.namespaceAssignments."
+        ),
         requeue_after=FROZEN_SECONDS,
     )
 
@@ -133,7 +136,7 @@ def _service(order: EntryOrder, seen: Seen) -> ChildState:
         if not type_state.ready:
             return type_state
     probed = order.entry.probed(
-        remedy="An order never takes over a service: order under another serviceName.",
+        remedy="This order cannot adopt an existing service. Create an order with a different serviceName.",
         recreate="Delete this order and create it again.",
     )
     return provisioning.decide_probed(order.ref, probed, seen)

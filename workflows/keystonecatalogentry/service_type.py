@@ -28,7 +28,7 @@ STEM = "type"
 
 _OWN = "c5c3.io/own-service"
 """Annotation of a probe: the id of the order's service when the probe began."""
-_REMEDY = "An order never takes over a service type: order another type, or ask the platform team to share this one."
+_REMEDY = "Order a different service type, or ask the platform team to allow sharing this one."
 
 
 @dataclass(frozen=True)
@@ -70,10 +70,10 @@ def decide_new(order: OrderRef, type_: ServiceType, seen: Seen) -> ChildState:
     holder = seen.claims.get(type_.claim)
     if holder is None:
         claim = acquire_claim(plane.namespace, type_.claim, "servicetype")
-        return ChildState(phase=Phase.WAITING, message="The service type is about to be claimed.", writes=(claim,))
+        return ChildState(phase=Phase.WAITING, message="Claiming the service type.", writes=(claim,))
     if holder != order.workflow_id:
         lease = f"Lease {plane.namespace}/{type_.claim}"
-        message = f"Another order claims the service type {type_.declared!r} or an alias ({lease}). {_REMEDY}"
+        message = f"Another order has claimed the service type {type_.declared!r} or an alias ({lease}). {_REMEDY}"
         return ChildState(phase=Phase.COLLISION, message=message)
     return unused
 
@@ -113,4 +113,4 @@ def _describe_taken(type_: ServiceType, probe: Child) -> str:
     has_real_name = bool(service) and not service.startswith(adoption.INTERIM)
     which = f"the service {service!r}" if has_real_name else "another service"
     alias = "" if name == type_.declared else f", which clients treat as {type_.declared!r}"
-    return f"The catalog has {which} of type {name!r}{alias}. {_REMEDY}"
+    return f"The catalog already has {which} of type {name!r}{alias}. {_REMEDY}"

@@ -65,10 +65,10 @@ def _decide(
 def _fate(spec: KeystoneProjectSpec, live: Child) -> str:
     """Returns the sentence that says whether the project outlives the order."""
     if projects.is_retained(live) and spec.deletion_policy != "Delete":
-        return "It stays when this order is deleted."
+        return "The project is kept when this order is deleted."
     if spec.keeps_project:
         return "The project is not marked as retained yet, but deleting this order leaves it in Keystone."
-    return "It is deleted with this order, unless another order uses it then."
+    return "The project is deleted with this order, unless another order is using it at that time."
 
 
 def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.Probed:
@@ -77,8 +77,8 @@ def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) ->
     name = spec.effective_name(order.name)
     command = projects.assign_command(order, plane, name, plane.admin_domain)
     remedy = (
-        "A project is never taken over. For a new project, order another projectName. To use that project, set"
-        f" existing: true, and have the platform team run `{command}`."
+        "Existing projects are not adopted automatically. For a new project, order a different projectName. To use the"
+        f" existing project, set existing: true and ask the platform team to run `{command}`."
     )
     return probing.Probed(
         child=manifests.project(children, name, spec.description),
@@ -89,7 +89,7 @@ def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) ->
             named=f"project {name!r}",
             where=f"domain {plane.admin_domain!r}",
             remedy=remedy,
-            if_claimed=f"This order goes on by itself if that order and its project go. {remedy}",
+            if_claimed=f"This order resumes automatically if the other order and its project are deleted. {remedy}",
             if_renamed=projects.ACCEPT_RENAME,
             recreate="Delete this order and create it again.",
         ),
@@ -101,7 +101,7 @@ def _imported_verdict(live: Child) -> Verdict:
     message = (
         f"This order uses the existing project {projects.imported_id(live)} ({mention(reference_to(live))}), but its"
         " spec lacks existing: true. Set that field again, with domainName if the project is in another domain. For a"
-        " new project, delete this order, which leaves the existing project alone, and create it again."
+        " new project, delete this order, which keeps the existing project, and create it again."
     )
     return not_ready(reasons.PROJECT_READY, reasons.ERROR, message, REFRESH_SECONDS)
 
@@ -110,8 +110,8 @@ def _reserved_verdict(plane: ControlPlane, name: str, *, would_be_deleted: bool)
     remedy = "delete this order and create one with another projectName."
     if would_be_deleted:  # the project has become the plane's admin project since
         remedy = (
-            "this order has made the project, and deleting the order would delete it: set deletionPolicy: Retain, or"
-            " give the plane's spec.korc.adminCredential another projectName first."
+            "this order created the project, and deleting the order would delete it. First set deletionPolicy: Retain,"
+            " or change projectName in the ControlPlane's spec.korc.adminCredential."
         )
     message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
     return not_ready(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS)

@@ -75,14 +75,14 @@ def _check_child(consent: AllowedProject | None, live: Child | None) -> str:
     child = mention(reference_to(live))
     if not projects.is_import(live):
         return (
-            f"This order has made its project ({child}), and existing: true does not turn that into an import. Remove"
-            " the field, and set deletionPolicy: Retain to keep the project. While the field is set, deleting this"
-            " order leaves the project in Keystone."
+            f"This order created its project ({child}), so it cannot switch to existing: true. Remove the field, and"
+            " set deletionPolicy: Retain to keep the project. While the field is set, deleting this order leaves the"
+            " project in Keystone."
         )
     if consent is not None and consent.id != projects.imported_id(live):
         return (
-            f"{child} uses the project {projects.imported_id(live)}, and the plane allows {consent} with the id"
-            f" {consent.id}. An order never moves to another project. {_RECREATE} Both projects stay in Keystone."
+            f"{child} uses the project {projects.imported_id(live)}, but the ControlPlane allows {consent} with ID"
+            f" {consent.id}. An order cannot switch to another project. {_RECREATE} Both projects stay in Keystone."
         )
     return ""
 
@@ -90,9 +90,10 @@ def _check_child(consent: AllowedProject | None, live: Child | None) -> str:
 def _not_allowed(order: OrderRef, named: AllowedProject, children: Manifests) -> Verdict:
     plane = children.plane
     message = (
-        f'ControlPlane {plane.key} does not allow the {named} for namespace "{order.namespace}" on {order.location};'
-        " the order is frozen until allowedProjects of that entry in spec.namespaceAssignments has the project. The"
-        f" platform team allows it with `{projects.assign_command(order, plane, named.name, named.domain_name)}`."
+        f'ControlPlane {plane.key} does not allow the {named} for namespace "{order.namespace}" on {order.location}.'
+        " The order is frozen until the project is added to the namespace's allowedProjects in"
+        " spec.namespaceAssignments. The platform team can allow it with"
+        f" `{projects.assign_command(order, plane, named.name, named.domain_name)}`."
     )
     return not_ready(reasons.PROJECT_READY, reasons.NOT_ALLOWED, message, FROZEN_SECONDS)
 
@@ -108,7 +109,7 @@ def _import_once_checked(
     domain = of_domain.live_probe(seen)
 
     if not probe.status.id:
-        problem = f"Keystone has no project with the id {consent.id}, unless a gateway answers 404 in its place."
+        problem = f"Keystone has no project with ID {consent.id}, or a gateway in front of Keystone returned 404."
     elif not korc.up_to_date(probe):
         message = f"{probed.wording.subject} is being read from Keystone: {korc.latest_message(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)
@@ -119,7 +120,9 @@ def _import_once_checked(
             *probing.repeat_if_stale(probed.probe, probe, seen),
             *probing.repeat_if_stale(of_domain.probe, domain, seen),
         )
-        message = f"{problem} The platform team has to correct the entry for {consent} in the plane's allowedProjects."
+        message = (
+            f"{problem} Ask the platform team to correct the entry for {consent} in the ControlPlane's allowedProjects."
+        )
         return ChildState(phase=Phase.FAILED, message=message, writes=repeats)
 
     writes = (write(Act.APPLY, probed.child), probed.probe_deletion)
@@ -132,7 +135,7 @@ def _decide_import(probed: probing.Probed, consent: AllowedProject, seen: Seen) 
     if state.phase is not Phase.FAILED or state.child is None:
         return state
     retry = retry_latched(state.child, seen)
-    return replace(retry, message=f"{probed.wording.subject} ({consent.id}) is not found in Keystone. {retry.message}")
+    return replace(retry, message=f"{probed.wording.subject} ({consent.id}) was not found in Keystone. {retry.message}")
 
 
 def _as_imported(live: Child, of_domain: probing.Probed, consent: AllowedProject, seen: Seen) -> Decision:
@@ -148,11 +151,11 @@ def _as_imported(live: Child, of_domain: probing.Probed, consent: AllowedProject
         reason = findings.CHANGED
         has_its_name = _is_same(str(live.status.resource.get("name")), consent.name)
         remedy = projects.ACCEPT_DOMAIN_RENAME if has_its_name else projects.ACCEPT_RENAME
-        message = f"{difference} The order goes on once that is undone. {remedy}"
+        message = f"{difference} The order resumes once that change is reverted. {remedy}"
     elif live.status.resource.get("enabled") is not True:
         reason = findings.DISABLED
         message = (
-            f"Project {name!r} ({consent.id}) is disabled in Keystone. The order goes on once an administrator has run"
+            f"Project {name!r} ({consent.id}) is disabled in Keystone. The order resumes once an administrator has run"
             f" `openstack project set --enable {consent.id}`."
         )
     else:
@@ -175,11 +178,11 @@ def _difference(project: Child, domain: Child, consent: AllowedProject) -> str:
     name = str(project.status.resource.get("name"))
     if not _is_same(name, consent.name):
         # The other name is left out, because the id may be that of another tenant's project.
-        return f"The project {consent.id} has another name than {consent.name!r} in Keystone."
+        return f"The project {consent.id} is not named {consent.name!r} in Keystone."
     if not domain.status.id:
         return f"Keystone has no domain {consent.domain_name!r}."
     if project.status.resource.get("domainID") != domain.status.id:
-        return f"The project {consent.id} is in another domain than {consent.domain_name!r}."
+        return f"The project {consent.id} is not in domain {consent.domain_name!r}."
     return ""
 
 

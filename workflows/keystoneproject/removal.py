@@ -29,7 +29,9 @@ def decide(inputs: StepInput, marks: Marks, seen: Seen) -> Removing:
         if not marks.own(child.metadata) or projects.is_import(child):
             continue
         if writes := _follow_policy(inputs, child, seen):
-            return Removing(writes=writes, left=(f"{mention(reference_to(child))} to follow the deletion policy",))
+            return Removing(
+                writes=writes, left=(f"{mention(reference_to(child))} to be updated with the deletion policy",)
+            )
     return decide_removal(CHILDREN, marks, inputs.plane, seen, since=inputs.order.deleted)
 
 

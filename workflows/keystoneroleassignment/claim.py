@@ -34,7 +34,7 @@ from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
 from workflows.reconcile.observed import Body, Seen, mention, reference, reference_to
 from workflows.reconcile.order import OrderRef
 
-_LEFT = "detached a role assignment: the grant is another order's, and stays"
+_LEFT = "detached a role assignment: another order owns it, so it is kept in Keystone"
 
 
 # -- the grant --------------------------------------------------------------------------------------------------------
@@ -177,7 +177,7 @@ def decide_before_removal(order: OrderRef, children: Manifests, seen: Seen, *, s
         writes = ()
     else:
         return _await_ids(children, seen)
-    return Removing(writes=writes, left=("the claim on the role to be settled",) if writes else ())
+    return Removing(writes=writes, left=("ownership of the role assignment to be resolved",) if writes else ())
 
 
 def _former_project(grant: Grant, children: Manifests, seen: Seen) -> str:
@@ -202,7 +202,8 @@ def _await_ids(children: Manifests, seen: Seen) -> Removing:
     if len(existing) < len(joined) or any(confirmation.cannot_resolve(live, seen) for live in existing):
         return Removing()
     left = (
-        f"{mention(reference_to(live))} to be found, because the role may be another order's ({korc.quoted(live)})"
+        f"{mention(reference_to(live))} to be found, because the role assignment may belong to another order"
+        f" ({korc.quoted(live)})"
         for live in existing
         if not live.status.id
     )

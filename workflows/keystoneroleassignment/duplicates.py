@@ -20,7 +20,7 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict
 
-IS_OLDER = "is older and names the same"
+IS_OLDER = "is older and specifies the same"
 
 
 def folded_group(spec: Spec) -> str:

@@ -37,9 +37,9 @@ def check_consent(order: OrderRef, plane: ControlPlane, project: Child | None) -
     if ids and not is_reserved and all(projects.allows(plane, order, id_) for id_ in ids):
         return None
     message = (
-        f"ControlPlane {plane.key} does not admit the existing project with the id {projects.imported_id(project)!r}"
-        f' for namespace "{order.namespace}" on {order.location}; the order is frozen until allowedProjects of that'
-        " entry in spec.namespaceAssignments has the project. A project with a reserved name is never admitted."
+        f"ControlPlane {plane.key} does not allow the existing project with ID {projects.imported_id(project)!r} for"
+        f' namespace "{order.namespace}" on {order.location}. The order is frozen until the project is added to the'
+        " namespace's allowedProjects in spec.namespaceAssignments. A project with a reserved name is never allowed."
     )
     return not_ready(reasons.ASSIGNMENT_READY, reasons.PROJECT_NOT_ALLOWED, message, REFRESH_SECONDS)
 
@@ -52,7 +52,7 @@ def decide_ungranted(assignment: Body, described: str, children: Manifests, seen
     plane = children.plane
     probe = imported(children, KORC_ROLE_ASSIGNMENT, _PROBE, assignment["spec"]["resource"])
     proof = lookup.proof_for(children.name(_PROOF), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
-    message = f"Checking whether the {described} exists in Keystone already"
+    message = f"Checking whether the {described} is already assigned in Keystone"
     match look_up(Lookup(probes=[probe], proof=proof, marks=children.marks, message=message), seen):
         case Asking() as asking:
             return asking.state()
@@ -67,7 +67,7 @@ def decide_ungranted(assignment: Body, described: str, children: Manifests, seen
 
 def _describe_collision(described: str) -> str:
     return (
-        f"The {described} exists in Keystone, directly or as an inherited role, and no order has granted it. It is left"
-        " alone, also when this order is deleted. Delete this order if the role is to stay as it is. If an"
-        " administrator removes the role, the order grants it within minutes."
+        f"The {described} is already assigned in Keystone, directly or as an inherited role, and no order has granted"
+        " it. The assignment is left unchanged, even if this order is deleted. To keep it as it is, delete this order."
+        " If an administrator removes the assignment, the order grants the role within minutes."
     )

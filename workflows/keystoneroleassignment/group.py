@@ -57,7 +57,7 @@ def decide_group(group: Group, assignment: Body, children: Manifests, seen: Seen
     is_gone = live is not None and _NO_SUCH_GROUP in korc.latest_message(live)
     if is_gone and not korc.just_fetched(state.child, seen.now):
         # K-ORC would try the former id forever, also if the group is created again.
-        message = f"The {group} was deleted in Keystone before it got the role. The search is repeated."
+        message = f"The {group} was deleted in Keystone before the role was assigned. Looking up the group again."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, imported),))
     return state
 
@@ -83,13 +83,13 @@ def _as_named(state: ChildState, name: str, described: str) -> ChildState:
         return state
     if korc.pending_external(state.child):
         # K-ORC takes a failed search for an empty one.
-        message = f"Keystone has no {described}, or could not be searched. The order goes on once it is found."
+        message = f"Keystone has no {described}, or the lookup failed. The order resumes once it is found."
         return replace(state, message=message)
     reported_name = state.child.status.resource.get("name", "")
     if state.ready and _without_case(reported_name) != _without_case(name):
         message = (
-            f"Keystone's match for the {described} is named {reported_name!r}. Delete this order. If that is the one"
-            " you mean, have it allowed in this spelling, and order it so."
+            f"The Keystone lookup for the {described} returned a different name, {reported_name!r}. Delete this order."
+            " If that is the one you mean, ask the platform team to allow that exact name, and use it in a new order."
         )
         return replace(state, phase=Phase.COLLISION, message=message)
     return state

@@ -32,12 +32,12 @@ def _role_not_allowed(inputs: StepInput) -> Verdict | None:
     if role in allowed:
         return None
     admitted = json.dumps(allowed, ensure_ascii=False)
-    refused = json.dumps([role], ensure_ascii=False)
+    refused = json.dumps(role, ensure_ascii=False)
     return refuse(
         reasons.NOT_ALLOWED,
-        f'ControlPlane {plane.key} admits roles {admitted} for namespace "{ref.namespace}" on {ref.location}, not'
-        f" {refused}; the order is frozen until allowedRoles of that entry in spec.namespaceAssignments has the role."
-        " Order an admitted role instead, or ask the platform team to allow this one.",
+        f'Role {refused} is not allowed in namespace "{ref.namespace}" on {ref.location}. ControlPlane {plane.key}'
+        f" allows roles {admitted}. The order is frozen until the role is added to the namespace's allowedRoles in"
+        " spec.namespaceAssignments. Order an allowed role instead, or ask the platform team to allow this one.",
     )
 
 
@@ -51,16 +51,16 @@ def _group_not_allowed(inputs: StepInput) -> Verdict | None:
     if group is None or group in allowed:
         return None
     message = (
-        f'ControlPlane {plane.key} does not admit the {group} for namespace "{ref.namespace}" on {ref.location}; the'
-        " order is frozen until allowedGroups of that entry in spec.namespaceAssignments has the group."
+        f'ControlPlane {plane.key} does not allow the {group} for namespace "{ref.namespace}" on {ref.location}. The'
+        " order is frozen until the group is added to the namespace's allowedGroups in spec.namespaceAssignments."
     )
     if allowed:
-        message += f" It has {', '.join(map(str, allowed))}."
+        message += f" Allowed: {', '.join(map(str, allowed))}."
     else:
         # The API server drops an unknown field without a trace, and the worker may not read definitions.
         message += (
-            " The entry has no allowedGroups. CobaltCore's definition of ControlPlane drops that field, so no group"
-            " can be allowed on a cluster with that definition."
+            " The namespace assignment has no allowedGroups. CobaltCore's ControlPlane CRD drops that field, so no"
+            " group can be allowed on a cluster with that CRD."
         )
     return refuse(reasons.GROUP_NOT_ALLOWED, message)
 
@@ -74,7 +74,7 @@ def check_order(inputs: StepInput, references: References) -> Verdict | None:
 def _too_long(role: str) -> Verdict | None:
     if len(role) <= LONGEST_ROLE:
         return None
-    message = f"spec.role has {len(role)} characters, and K-ORC accepts at most {LONGEST_ROLE}; order another role."
+    message = f"spec.role has {len(role)} characters, but K-ORC accepts at most {LONGEST_ROLE}; order another role."
     return refuse(reasons.ERROR, message)
 
 

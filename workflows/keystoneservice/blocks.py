@@ -24,7 +24,10 @@ class BlockCondition:
         """Returns the False condition while children that the spec no longer declares are being removed, or None."""
         if not sweep.left:
             return None
-        message = f"{len(sweep.left)} children that are not declared any more are being removed: {sweep.left[0]}"
+        message = (
+            f"Removing children that are no longer in the spec ({len(sweep.left)} remaining). Waiting for"
+            f" {sweep.left[0]}"
+        )
         return self._wait(message, sweep)
 
     def while_replacing(self, sweep: Removing, former: str, status: dict[str, Any]) -> Decision:
@@ -33,8 +36,8 @@ class BlockCondition:
         former  names those children in the message
         status  the block's status meanwhile
         """
-        left = "; ".join(sweep.left) or "its children are being read"
-        message = f"The order declared {former} before, which is removed first: {left}"
+        left = "; ".join(sweep.left) or "its children to be read"
+        message = f"The order previously declared {former}, which must be removed first. Waiting for {left}"
         return replace(self._wait(message, sweep), fields={self.field: status})
 
     def when_undeclared(self, sweep: Removing) -> Decision:

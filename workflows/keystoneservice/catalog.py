@@ -64,8 +64,11 @@ def name_other_services(registered: Decision, others: Sequence[Child]) -> Decisi
 
 def _decide_service(order: ServiceOrder, entry: Entry, seen: Seen) -> ChildState:
     probed = entry.probed(
-        remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under"
-        " another serviceName. An adopted service is deleted with the order, and so are all its endpoints.",
+        remedy=(
+            "Existing services are not adopted automatically. Set spec.catalog.adopt to true to adopt this service, or"
+            " create an order with a different serviceName. An adopted service is deleted with the order, and so are"
+            " all its endpoints."
+        ),
         recreate=recreate.catalog(order.spec) if order.spec else "",
     )
     return provisioning.decide_probed(order.ref, probed, seen)

@@ -26,8 +26,11 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
         return None
     return gates.Gate(
         reason=reasons.NAMESPACE_NOT_ALLOWED,
-        message=f"ControlPlane {plane_key} lets no services of namespace {order.namespace!r} register; the order is"
-        " frozen until the namespace is on its spec.korc.serviceRegistrations.allowedNamespaces.",
+        message=(
+            f"ControlPlane {plane_key} does not allow namespace {order.namespace!r} to register services. The order is"
+            " frozen until the namespace is added to the ControlPlane's"
+            " spec.korc.serviceRegistrations.allowedNamespaces."
+        ),
         requeue_after=WAIT_SECONDS,
     )
 

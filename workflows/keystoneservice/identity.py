@@ -202,7 +202,7 @@ def _describe_former_domain(order: ServiceOrder, account: Account, seen: Seen) -
     plane = order.plane
     if not account.domain_name:  # the spec means the plane's admin domain
         uses_own_import = domain_in_use(order, seen) == order.children.name("domain")
-        return "the domain of an import of its own" if uses_own_import else ""
+        return "a separately imported domain" if uses_own_import else ""
 
     own_import = order.children.own(KORC_DOMAIN, "domain", seen)
     if own_import is not None and _is_former(own_import, manifests.domain_import(order, account), _AS_IF_NEVER_EDITED):

@@ -71,9 +71,9 @@ def check_limits(assignments: Sequence[Child]) -> Verdict | None:
     if any(map(korc.grants_outside_projects, assignments)):
         return None
     message = (
-        "spec.catalog.registeredLimits is not served, and a service that enforces a missing limit refuses every"
-        " request. Remove the field, and register the limits with `openstack registered limit create`. The service"
-        " and its endpoints are in the catalog."
+        "spec.catalog.registeredLimits is not supported, and a service that enforces a missing limit rejects every"
+        " request. Remove the field, and register the limits with `openstack registered limit create`. The service and"
+        " its endpoints are in the catalog."
     )
     return not_ready(reasons.CATALOG_READY, reasons.LIMITS_NOT_SERVED, message, REFRESH_SECONDS)
 
@@ -82,11 +82,11 @@ def describe_limits(catalog: Catalog | None) -> str:
     """Returns the remark that `registeredLimits` has no effect. Empty if the spec has none."""
     if catalog is None or not catalog.registered_limits:
         return ""
-    return "spec.catalog.registeredLimits is not served, so no limit is registered, changed or removed."
+    return "spec.catalog.registeredLimits is not supported, so no limit is registered, changed or removed."
 
 
 def describe_system_roles(account: Account) -> str:
     """Returns the remark that `systemRoles` has no effect. Empty if the spec has none."""
     if not account.system_roles:
         return ""
-    return "spec.account.systemRoles is not served, so no role on the system is granted or revoked."
+    return "spec.account.systemRoles is not supported, so no system-scoped role is granted or revoked."

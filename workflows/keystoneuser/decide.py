@@ -78,8 +78,8 @@ def check_not_reserved(order: UserOrder) -> Verdict | None:
         return None
     if order.status.user_id:
         remedy = (
-            "This order has made the user, and deleting the order would delete it: give the plane's"
-            " spec.korc.adminCredential another userName first."
+            "This order created the user, and deleting the order would delete it. First change userName in the"
+            " ControlPlane's spec.korc.adminCredential."
         )
     else:
         remedy = "Delete this order and create one with another userName."
@@ -137,9 +137,11 @@ def _user(order: UserOrder, generation: int) -> probing.Probed:
         wording=probing.Wording(
             named=f"user {order.name!r}",
             where=f"domain {children.plane.admin_domain!r}",
-            remedy="An order never takes over a user: delete this order and pick another userName.",
-            if_claimed="An order never takes over a user. This order goes on by itself if that one is deleted."
-            " Otherwise delete this order and pick another userName.",
+            remedy="This order cannot adopt an existing user. Delete this order and pick another userName.",
+            if_claimed=(
+                "This order cannot adopt an existing user, but resumes automatically if the other order is deleted."
+                " Otherwise, delete this order and pick another userName."
+            ),
             recreate="Delete this order and create it again.",
         ),
         any_generation=True,
@@ -162,7 +164,7 @@ def _status(order: UserOrder, live: Child | None, seen: Seen) -> KeystoneUserSta
 
 def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
     message = (
-        f"Keystone keeps refusing generation {passwords.generation_of(user)} of the password. Generation"
+        f"Keystone keeps rejecting generation {passwords.generation_of(user)} of the password. Generation"
         f" {status.password_generation} stays valid meanwhile. K-ORC: {korc.latest_message(user)}"
     )
     return Decision(verdict=not_ready(reasons.USER_READY, reasons.ROTATION_REFUSED, message))

@@ -90,7 +90,7 @@ def delay(
     if not verdict.status:
         return _until_delivered(verdict)
     if unwritable:
-        return Delay(f"the next password could be delivered. {unwritable}", FROZEN_SECONDS)
+        return Delay(f"the next password can be delivered. {unwritable}", FROZEN_SECONDS)
     return _until_pushed_again(delivery, user, seen)
 
 
@@ -112,7 +112,7 @@ def _until_pushed_again(delivery: Delivery, user: Child, seen: Seen) -> Delay | 
     if check.passed:
         return None
     writes = () if check.pending else (check.request,)
-    return Delay(f"{mention(push)} has reached OpenBao again", writes=writes, linger=True)
+    return Delay(f"{mention(push)} has pushed to OpenBao again", writes=writes, linger=True)
 
 
 def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Seen) -> datetime | None:

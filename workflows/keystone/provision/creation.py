@@ -54,8 +54,8 @@ def _check_no_other_manager(probed: Probed, seen: Seen) -> ChildState | None:
             continue
         if adoption.is_managed(other) and probed.same(adoption.name_of(other), korc.declared_resource(other)):
             message = (
-                f"{probed.wording.subject} in {probed.wording.where} is kept by {kind} {namespace}/{meta.name}, which"
-                " is not this order's. A resource that another object manages is never adopted."
+                f"{probed.wording.subject} in {probed.wording.where} is managed by {kind} {namespace}/{meta.name},"
+                " which is not owned by this order. A resource that another object manages is never adopted."
             )
             return ChildState(phase=Phase.COLLISION, message=message)
     return None
@@ -97,7 +97,7 @@ def _claimed_by_another(probed: Probed) -> ChildState:
     """Reports a collision with another order. That order is not named, because it may be another tenant's."""
     lease = f"{probed.child['metadata']['namespace']}/{probed.claim}"
     wording = probed.wording
-    message = f"Another order claims {wording.named} in {wording.where} (Lease {lease}). {wording.if_claimed}"
+    message = f"Another order has claimed {wording.named} in {wording.where} (Lease {lease}). {wording.if_claimed}"
     return ChildState(phase=Phase.COLLISION, message=message)
 
 
@@ -114,5 +114,5 @@ def take_claim(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None
     claim = probing.acquire_claim(namespace, probed.claim, probed.child["kind"].kind.lower())
     if probed.folded_claim:
         claim = legacy.with_folded_claim(claim, probed.folded_claim)
-    message = f"{probed.wording.subject} is about to be claimed."
+    message = f"Claiming the name of {probed.wording.named}."
     return ChildState(phase=Phase.WAITING, message=message, writes=(claim,))

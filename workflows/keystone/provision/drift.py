@@ -49,7 +49,7 @@ def check_import_is_recent(probed: Probed, seen: Seen) -> ChildState | None:
 
 def apply_manifest(probed: Probed, child: Child, wanted: Body) -> ChildState:
     """Returns the waiting state whose write applies this manifest to the child."""
-    message = f"{mention(wanted)} has yet to be brought up to date."
+    message = f"{mention(wanted)} has not been updated yet."
     update = write(Act.APPLY, wanted, exact=probed.exact)
     return ChildState(phase=Phase.WAITING, message=message, writes=(update,), child=child)
 
@@ -110,7 +110,7 @@ def _copy_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Ch
     if differs:
         change["enabled"] = enabled
     copy = patch(reference_to(child), {"spec": {"resource": change}})
-    message = f"{mention(wanted)} has yet to get the tags and the description that the project has in Keystone."
+    message = f"Copying the project's tags and description from Keystone to {mention(wanted)}."
     return ChildState(phase=Phase.WAITING, message=message, writes=(copy,), child=child)
 
 
@@ -140,29 +140,30 @@ def _report_partial_import(probed: Probed, probe: Child, seen: Seen) -> ChildSta
         message = f"{probed.wording.subject} is being read from Keystone: {korc.latest_message(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)
     message = (
-        f"{probed.wording.subject} ({probe.status.id}) is not written, because K-ORC cannot report whether it is"
-        " enabled. The usual cause is a description that is too long for K-ORC. The order goes on once an administrator"
-        " has shortened it in Keystone to 255 characters."
+        f"{probed.wording.subject} ({probe.status.id}) cannot be updated because K-ORC cannot report whether it is"
+        " enabled. The usual cause is a description that is too long for K-ORC. The order resumes once an"
+        " administrator has shortened it in Keystone to 255 characters."
     )
     return ChildState(phase=Phase.FAILED, message=message)
 
 
 def _report_rename(probed: Probed, probe: Child, name: str) -> ChildState:
     message = (
-        f"{probed.wording.subject} ({probe.status.id}) was renamed to {name!r} in Keystone. It is not written,"
-        " because K-ORC would undo that. The order goes on once it has its name again."
+        f"{probed.wording.subject} ({probe.status.id}) was renamed to {name!r} in Keystone. Updates are blocked"
+        " because K-ORC would revert the rename. The order resumes once the original name is restored."
     )
     return ChildState(phase=Phase.FAILED, message=f"{message} {probed.wording.if_renamed}".strip())
 
 
 def _report_changed_field(probed: Probed, probe: Child, field: str) -> ChildState:
     message = (
-        f"{probed.wording.subject} ({probe.status.id}) was given the {field} {probe.status.resource[field]!r} in"
-        " Keystone. It is not written, because K-ORC would undo that. The order goes on once the change is taken back."
+        f"{probed.wording.subject} ({probe.status.id}) had its {field} changed to {probe.status.resource[field]!r} in"
+        " Keystone. Updates are blocked because K-ORC would overwrite that change. The order resumes once the change"
+        " is reverted."
     )
     return ChildState(phase=Phase.FAILED, message=message)
 
 
 def _read_again(probed: Probed) -> ChildState:
-    message = f"{probed.wording.subject} is read from Keystone again."
+    message = f"{probed.wording.subject} is being read from Keystone again."
     return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))

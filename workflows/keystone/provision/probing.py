@@ -41,7 +41,7 @@ class Wording:
     named: str
     where: str
     remedy: str = ""
-    if_claimed: str = "This order goes on by itself if that one is deleted. Otherwise order another name."
+    if_claimed: str = "This order resumes automatically if the other order is deleted. Otherwise, use a different name."
     if_renamed: str = ""
     recreate: str = ""
 
@@ -100,15 +100,15 @@ class ProbeWait:
 
 BEFORE_CREATION = ProbeWait(
     phase=Phase.PROBING,
-    missing="Checking whether {named} exists already.",
+    missing="Checking whether {named} already exists.",
     deleting="An earlier probe for {named} is still being deleted.",
-    pending="The check for an existing {named} has no result yet: {report}",
+    pending="Still checking whether {named} already exists: {report}",
 )
 BEFORE_WRITE = ProbeWait(
     phase=Phase.WAITING,
     missing="Checking whether {named} exists in Keystone.",
-    deleting="The check for {named} in Keystone has no result yet: {report}",
-    pending="The check for {named} in Keystone has no result yet: {report}",
+    deleting="Still checking whether {named} exists in Keystone: {report}",
+    pending="Still checking whether {named} exists in Keystone: {report}",
 )
 
 
@@ -132,7 +132,7 @@ def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | 
 
     if not as_declared(probe, probed.probe):
         # A probe with another filter does not show which resource K-ORC would adopt or delete now.
-        message = f"The probe for {named} is out of date."
+        message = f"The probe for {named} is out of date and will be repeated."
         return ChildState(phase=wait.phase, message=message, writes=(probed.probe_deletion,))
 
     if korc.read_probe(probe) is korc.Probe.PENDING:
@@ -153,7 +153,10 @@ def check_name(probed: Probed, child: Child, seen: Seen, after: datetime | None 
     probe = probed.live_probe(seen)
 
     if _is_older(probe, korc.reported_at(child)) or _is_older(probe, after):
-        message = f"The probe for {probed.wording.named} is older than the last error of {mention(probed.child)}."
+        message = (
+            f"The probe for {probed.wording.named} is older than the last error of {mention(probed.child)} and will be"
+            " repeated."
+        )
         return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))
 
     if korc.read_probe(probe) is korc.Probe.ABSENT:
@@ -176,11 +179,11 @@ def collision(probed: Probed, probe: Child, seen: Seen) -> ChildState:
     exists = f"{wording.subject} exists in {wording.where}"
     foreign = f"{exists} and this order did not create it. {wording.remedy}"
     if not own_id:
-        message = f"{foreign} (An earlier order of this name may have left it.)"
+        message = f"{foreign} (An earlier order with the same name may have left it behind.)"
     elif own_id != probe.status.id:
-        message = f"{foreign} The order's own, {own_id}, is gone from Keystone."
+        message = f"{foreign} The resource that this order created ({own_id}) no longer exists in Keystone."
     else:
-        message = f"{exists}. This order has made it, but its K-ORC object was deleted since. {wording.remedy}"
+        message = f"{exists}. This order created it, but its K-ORC object has since been deleted. {wording.remedy}"
     return ChildState(phase=Phase.COLLISION, message=message, writes=repeat_if_stale(probed.probe, probe, seen))
 
 

@@ -86,7 +86,7 @@ def _check_name_is_usable(probed: Probed, child: Child | None) -> ChildState | N
 
     has_name_already = child is not None and bool(child.status.id) and not adoption.is_interim(child)
     if name != name.strip() and not has_name_already:  # an order whose resource is in use keeps working
-        cause = "has white space at one end, which Keystone would remove or hide"
+        cause = "has leading or trailing whitespace, which Keystone would remove or hide"
         return ChildState(phase=Phase.REFUSED, message=f"The name of {probed.wording.named} {cause}. {remedy}")
     return None
 
@@ -101,8 +101,8 @@ def _check_left_by_earlier_order(order: OrderRef, probed: Probed, child: Child, 
             "leaves that resource in Keystone" if probed.retain or adoption.is_kept(child) else "removes that resource"
         )
         message = (
-            f"{mention(probed.child)} was made for {former} by an earlier order of this name, and is not changed into"
-            f" {probed.wording.named}. Delete this order, which {effect}, and then create it again."
+            f"{mention(probed.child)} was created for {former} by an earlier order with the same name, and cannot be"
+            f" reused for {probed.wording.named}. Delete this order, which {effect}, and then create it again."
         )
         return ChildState(phase=Phase.REFUSED, message=message)
     if adoption.begun_by_another(child, seen.uid):
@@ -120,8 +120,8 @@ def _check_adopted_foreign(probed: Probed, child: Child, seen: Seen) -> ChildSta
         return None
     own_id = adoption.known_id(child, seen.ids)
     message = (
-        f"The order's {probed.wording.named} ({own_id}) is gone from Keystone."
-        f" Another one has the name in {probed.wording.where}: {child.status.id}. {probed.wording.remedy}"
+        f"The order's {probed.wording.named} ({own_id}) no longer exists in Keystone. A different resource now has"
+        f" that name in {probed.wording.where}: {child.status.id}. {probed.wording.remedy}"
     )
     return ChildState(phase=Phase.COLLISION, message=message, writes=(abandon(child, probed.child),))
 
@@ -131,10 +131,11 @@ def _check_replaced_project(probed: Probed, child: Child) -> ChildState | None:
     if not ids.is_replaced_project(child):
         return None
     message = (
-        f"{probed.wording.subject} was {ids.recorded_id(child)}, but K-ORC has not found it and has created"
-        f" {child.status.id}. If the former still exists, the platform team returns to it: stop K-ORC and c5c3-orders,"
-        " and run `c5c3-orders after-restore`. To go on with the new project instead, it runs"
-        f" `{ids.command_to_record(child, child.status.id)}`. The other project stays, with its roles."
+        f"{probed.wording.subject} had ID {ids.recorded_id(child)}, but K-ORC could not find it and created project"
+        f" {child.status.id}. If the previous project still exists, the platform team can switch back to it: stop"
+        " K-ORC and c5c3-orders, and run `c5c3-orders after-restore`. To use the new project instead, the platform"
+        f" team can run `{ids.command_to_record(child, child.status.id)}`. Either way, the unused project and its role"
+        " assignments remain in Keystone."
     )
     return ChildState(phase=Phase.FAILED, message=message)
 
@@ -149,7 +150,7 @@ def _check_refused_as_duplicate(probed: Probed, child: Child, wanted: Body, seen
         return None
     if probed.adopt and child.status.id:
         # K-ORC adopts only for a child without an id.
-        message = f"{mention(probed.child)} is created again, to adopt {probed.wording.named}."
+        message = f"{mention(probed.child)} is being recreated to adopt {probed.wording.named}."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, probed.child),), child=child)
     return (
         _find_restored_project(probed, child, wanted, seen)
@@ -213,7 +214,7 @@ def _follow_retention(probed: Probed, child: Child, wanted: Body, seen: Seen) ->
     """Sets whether the resource outlives the child, once that is safe."""
     if probed.retain is None or probed.retain == adoption.is_kept(child):
         return None
-    message = f"{mention(probed.child)} has yet to get the order's deletion policy."
+    message = f"Applying the order's deletion policy to {mention(probed.child)}."
     change = ChildState(
         phase=Phase.WAITING, message=message, writes=(on_delete(child, retain=probed.retain),), child=child
     )
@@ -240,7 +241,7 @@ def _next_attempt(probed: Probed, child: Child, seen: Seen) -> ChildState | None
 
     if not child.status.id and korc.idle(child) and korc.terminal_error(child) is None:
         # The id was removed from the status, and an idle K-ORC would not search for it.
-        message = f"{mention(probed.child)} has lost the id of its resource. K-ORC searches for the resource again."
+        message = f"{mention(probed.child)} has lost the ID of its resource. K-ORC will search for the resource again."
         return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
     return None
 

@@ -60,8 +60,8 @@ def while_disabled(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Ch
     if obstacle:
         return obstacle
     message = (
-        f"{probed.wording.subject} ({child.status.id}) is disabled in Keystone. The order never enables it, and goes on"
-        " once an administrator has enabled it, in Keystone or in its K-ORC object."
+        f"{probed.wording.subject} ({child.status.id}) is disabled in Keystone. The order never enables it, and"
+        " resumes once an administrator has enabled it, in Keystone or in its K-ORC object."
     )
     return drift.with_probe_refresh(by_id, seen, ChildState(phase=Phase.FAILED, message=message))
 
@@ -75,7 +75,10 @@ def if_vanished(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Child
         return None
     obstacle = check_before_write(probed, child, wanted, seen)
     if obstacle is None:
-        message = f"{probed.wording.subject} is in Keystone after all. K-ORC reads it again."
+        message = (
+            f"{probed.wording.subject} was reported missing, but exists in Keystone. Waiting for K-ORC to refresh its"
+            " status."
+        )
         return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
 
     probe = seen.of(probed.probe)
@@ -107,8 +110,8 @@ def _check_exists(probed: Probed, child: Child, seen: Seen) -> ChildState | None
     if probed.live_probe(seen).status.id == child.status.id:
         return None
     message = (
-        f"{probed.wording.subject} is gone from Keystone, where it was {child.status.id}, unless a gateway answers 404"
-        f" in Keystone's place. {mention(probed.child)} is left as it is, because K-ORC could adopt another resource."
-        f" If it was deleted: {probed.wording.recreate}"
+        f"{probed.wording.subject} ({child.status.id}) no longer exists in Keystone, or a gateway in front of Keystone"
+        f" returned 404. {mention(probed.child)} is left unchanged because K-ORC could adopt another resource. If the"
+        f" resource was deleted: {probed.wording.recreate}"
     )
     return drift.with_probe_refresh(probed, seen, ChildState(phase=Phase.FAILED, message=message))

@@ -141,9 +141,11 @@ class Inquiry:
         if state.refused:
             remarks.append(describe_rejected_admin(cause, self.children.plane.key))
         elif state.failure:
-            remarks.append(f"The last resync has no whole answer from Keystone, and is repeated ({cause}).")
+            remarks.append(f"The last resync could not finish checking Keystone and will be retried ({cause}).")
         if state.wanted and not state.id and due_at is not None:
-            remarks.append(f"A resync waits until {rfc3339(due_at)}, because an order asks Keystone once a minute.")
+            remarks.append(
+                f"The resync is delayed until {rfc3339(due_at)} because an order checks Keystone at most once a minute."
+            )
         return remarks
 
     def _due_at(self, state: InspectionState, seen: Seen) -> datetime | None:

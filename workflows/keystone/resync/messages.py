@@ -19,12 +19,15 @@ _NOUNS = {kinds.KORC_APPLICATION_CREDENTIAL: "application credential"}
 OPTIONS = {"serviceID": "service"}
 """The options of `openstack … set` that are not named like their field."""
 
-_ORDER_AGAIN = "Delete this order and create it again, and likewise the orders that refer to it."
+_ORDER_AGAIN = "Delete this order and create it again, along with the orders that refer to it."
 _ACCEPT_RENAME = (
-    "The grant stays as it is. To accept the new name, have it allowed, order the role under that name, and delete this"
-    " order. To use whatever has the former name now, delete this order and create it again."
+    "The role assignment is unchanged. To accept the new name, ask the platform team to allow it, create an order with"
+    " that name, and delete this order. To use the resource that now has the previous name, delete this order and"
+    " create it again."
 )
-_LOST_WITH = "Keystone also removes it with its user or project, which a resync of their orders shows."
+_LOST_WITH = (
+    "Keystone also removes a role assignment when its user or project is deleted. Resync their orders to check."
+)
 
 
 def describe(
@@ -72,22 +75,25 @@ def _describe_missing(inputs: StepInput, child: Child, by_name: Mapping[str, Chi
     deleted = f"{_named(child)} was deleted in Keystone."
     if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
         return (
-            f"{deleted} Keystone also does that when one of its roles is deleted. Once the user can log in,"
-            f" replace the credential: `c5c3-orders rotate --now {inputs.ref.workflow_id}`."
+            f"{deleted} Keystone also deletes an application credential when one of its roles is deleted. Once the"
+            f" user can log in, replace the credential: `c5c3-orders rotate --now {inputs.ref.workflow_id}`."
         )
     if child.kind == kinds.KORC_ENDPOINT:
-        return f"{deleted} The order makes it again after the platform team has run `{command_to_recreate(child)}`."
+        return f"{deleted} The order recreates it after the platform team has run `{command_to_recreate(child)}`."
     if child.kind in (kinds.KORC_ROLE, kinds.KORC_KEYSTONE_GROUP):
-        return f"{deleted} Once one of that name exists again, the platform team runs `{command_to_recreate(child)}`."
+        return (
+            f"{deleted} Once it has been recreated with the same name, the platform team must run"
+            f" `{command_to_recreate(child)}`."
+        )
     if child.kind == kinds.KORC_DOMAIN:
         return f"{_named(child)} was renamed or deleted in Keystone."
     if inputs.ref.kind == kinds.KEYSTONE_SERVICE.kind:
         spec = KeystoneServiceSpec.model_validate(inputs.order.spec)
         return f"{deleted} {recreate.resource(spec, child, project_is_gone=project_is_gone)}"
     if projects.IMPORTS in child.metadata.labels:
-        return f"{deleted} For another project, the platform team allows its id. {_ORDER_AGAIN}"
+        return f"{deleted} To use a different project, ask the platform team to allow its ID. {_ORDER_AGAIN}"
     if "import" in child.spec:
-        return f"{deleted} Once one of that name exists again, delete this order and create it again."
+        return f"{deleted} Once it has been recreated with the same name, delete this order and create it again."
     return f"{deleted} {_ORDER_AGAIN}"
 
 
@@ -99,8 +105,8 @@ def _describe_unassigned(child: Child, by_name: Mapping[str, Child]) -> str:
     actor = "group" if "groupRef" in declared else "user"
     options = f"--{actor} {ids.get(f'{actor}ID')} --project {ids.get('projectID')}"
     text = (
-        f"Role {role_name!r} was withdrawn from the {actor} in Keystone. To grant it"
-        f" again, an administrator runs `openstack role add {options} {ids.get('roleID')}`."
+        f"Role {role_name!r} was revoked from the {actor} in Keystone. To grant it again, ask an administrator to run"
+        f" `openstack role add {options} {ids.get('roleID')}`."
     )
     if declared.get("projectRef") in by_name:
         return text
@@ -117,10 +123,12 @@ def _describe_changed(child: Child, finding: RecordedFinding, region: str) -> st
     expected = record.expected(child, region)
     for field, value in finding.changed.items():
         option = OPTIONS.get(field, field)
-        changes.append(f"was renamed to {value!r}" if field == "name" else f"was given the {option} {value!r}")
+        changes.append(f"was renamed to {value!r}" if field == "name" else f"had its {option} changed to {value!r}")
         options.append(f"--{option}={quote(expected.get(field, ''))}")
     command = f"openstack {_noun(child)} set {' '.join(options)} {child.status.id}"
-    return f"{_named(child)} {' and '.join(changes)} in Keystone. To undo that, an administrator runs `{command}`."
+    return (
+        f"{_named(child)} {' and '.join(changes)} in Keystone. To undo that, ask an administrator to run `{command}`."
+    )
 
 
 def _named(child: Child) -> str:

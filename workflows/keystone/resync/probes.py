@@ -119,7 +119,7 @@ def _until_gone(empty: Sequence[Body], before: Body, after: Body, children: Mani
         case lookup.Asking(writes=writes) if writes and all(due.act is not Act.DELETE for due in writes):
             return Reply(writes=writes, linger=True)  # the ControlPlane's credential has changed
         case _:
-            return Reply(failure="The imports took too long to prove that a resource is missing.")
+            return Reply(failure="The K-ORC lookups took too long to confirm that a resource is missing.")
 
 
 def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
@@ -135,7 +135,9 @@ def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
         cause = lookup.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": korc.NO_ID})
         if failed := _until_reported([cause], children, seen):
             return failed
-    return Reply(failure="K-ORC does not find a resource that always exists, as behind a gateway without a route.")
+    return Reply(
+        failure="K-ORC cannot find a resource that should always exist. A gateway may have no route to Keystone."
+    )
 
 
 def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> Reply | None:
@@ -179,13 +181,14 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
             findings[child.metadata.uid] = None  # several matches, as for a Keystone role that is also inherited
         elif record.is_compared(child) and not korc.up_to_date(child) and not record.has_finding(child):
             # Keystone may still have the previous values, so neither a difference nor a match proves anything.
-            failure = f"K-ORC has yet to update the {child.kind.kind.lower()} {child.status.id}: {korc.quoted(child)}"
+            failure = f"K-ORC has not yet updated the {child.kind.kind.lower()} {child.status.id}: {korc.quoted(child)}"
         elif korc.up_to_date(probe) or not record.is_compared(child):
             findings[child.metadata.uid] = record.compare(child, probe, region, seen.now)
         else:
             failure = (
-                f"The {child.kind.kind.lower()} {probe.status.id} exists, but K-ORC cannot report more of it. The usual"
-                " cause is a description that is too long for K-ORC; an administrator shortens it to 255 characters."
+                f"The {child.kind.kind.lower()} {probe.status.id} exists, but K-ORC cannot report its details. The"
+                " usual cause is a description that is too long for K-ORC. Ask an administrator to shorten it to 255"
+                " characters."
             )
     return Reply(findings=findings, failure=failure)
 

@@ -81,7 +81,7 @@ def store_finding(child: Child, finding: RecordedFinding | None) -> tuple[Write,
     value = finding.model_dump_json(exclude_defaults=True) if finding else None
     if child.metadata.annotations.get(FINDING) == value:
         return ()
-    log = f"found in Keystone: {finding.reason}" if finding else "the finding in Keystone is gone"
+    log = f"drift detected in Keystone: {finding.reason}" if finding else "no drift remains in Keystone"
     return (patch(reference_to(child), {"metadata": {"annotations": {FINDING: value}}}, log=log),)
 
 

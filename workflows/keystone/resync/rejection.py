@@ -13,7 +13,8 @@ _ADMIN_REJECTED = "Keystone refuses the plane's admin"
 def describe_rejected_admin(cause: str, plane: str) -> str:
     """Returns the beginning of the message of `UNCHECKED` after Keystone has rejected the admin's credential."""
     return (
-        f"{_ADMIN_REJECTED} ({cause}). It is not asked again before the next resync; check ControlPlane {plane} first."
+        f"{_ADMIN_REJECTED} ({cause}). Authentication is not retried until the next resync. Check ControlPlane {plane}"
+        " first."
     )
 
 

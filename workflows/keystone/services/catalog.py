@@ -226,8 +226,8 @@ def describe_plain(entry: Entry, seen: Seen) -> str:
     if not commands:
         return ""
     return (
-        f"This K-ORC can neither set nor see a region. For clients that name {region!r}, an administrator runs once:"
-        f" {commands}"
+        f"This K-ORC version cannot set or read an endpoint's region. For clients that use region {region!r}, ask an"
+        f" administrator to run once: {commands}"
     )
 
 
@@ -321,6 +321,6 @@ def _hand_over(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | Non
     successor = _successor(entry, declared, seen)
     if plain is None or successor is None or _is_replaced(plain, successor):
         return None
-    message = f"{mention(entry.endpoint(declared))} leaves its endpoint to {successor.metadata.name}."
+    message = f"{mention(entry.endpoint(declared))} is handing its endpoint over to {successor.metadata.name}."
     # Without its login, the child cannot write an outdated URL or `enabled` when the patch wakes K-ORC.
     return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(plain, log=message),))

@@ -70,8 +70,9 @@ def _check_region(probed: Probed, live: Child, children: Manifests, seen: Seen) 
     if probe.status.id != live.status.id or not _is_elsewhere(probe, children):
         return None
     message = (
-        f"{probed.wording.subject} ({live.status.id}) is in region {region_of(probe)!r}, and is left there. The order"
-        f" goes on once an administrator has run: {region_command(children.plane.region, live.status.id)}"
+        f"{probed.wording.subject} ({live.status.id}) is in region {region_of(probe)!r} and will not be moved"
+        " automatically. The order resumes once an administrator has run:"
+        f" {region_command(children.plane.region, live.status.id)}"
     )
     return ChildState(phase=Phase.FAILED, message=message, writes=repeat_if_stale(probed.probe, probe, seen))
 
@@ -109,7 +110,7 @@ def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Seen) -> Ch
         probes=[_import(endpoint, lookup.BY_FILTER, children) for endpoint in wanted],
         proof=_proof(children),
         marks=children.marks,
-        message="Checking whether the service has an endpoint with that interface and URL",
+        message="Checking whether the service already has an endpoint with the requested interface and URL",
         is_empty=lambda probe: korc.pending_external(probe) or probe.status.id in own_ids,
     )
     match look_up(foreign, seen):
@@ -148,7 +149,7 @@ def _if_reported_elsewhere(live: Child, wanted: Body, children: Manifests, seen:
         return None
     if obstacle := check_in_place(wanted, live, children, seen):
         return obstacle
-    message = f"The endpoint {live.status.id} is back in its region. K-ORC reads it again."
+    message = f"The endpoint {live.status.id} is back in its region. Waiting for K-ORC to refresh its status."
     return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(live, seen.now),), child=live)
 
 
@@ -176,7 +177,7 @@ def _probed(wanted: Body, children: Manifests) -> Probed:
     wording = Wording(
         named=f"the {wanted['spec']['resource']['interface']} endpoint",
         where="the catalog",
-        recreate="Take the endpoint out of the order, wait until that is Ready, and put it back.",
+        recreate="Remove the endpoint from the order, wait until the order is Ready, and add the endpoint again.",
     )
     probe = _import(wanted, lookup.PROBE, children)
     return Probed(child=wanted, probe=probe, claim="", marks=children.marks, wording=wording)
@@ -186,7 +187,8 @@ def _collision(probe: Child, seen: Seen) -> ChildState:
     resource = korc.import_filter(probe)
     which = f" ({probe.status.id})" if probe.status.id else ""
     message = (
-        f"The service has a {resource['interface']} endpoint with the URL {resource['url']!r} that this order did not"
-        f" create{which}. It is never taken over: declare another URL, or ask Keystone's administrator to delete it."
+        f"The service has an endpoint with interface {resource['interface']} and URL {resource['url']!r} that this"
+        f" order did not create{which}. The order will not adopt it. Use a different URL, or ask a Keystone"
+        " administrator to delete it."
     )
     return ChildState(phase=Phase.COLLISION, message=message, writes=repeat_if_stale(reference_to(probe), probe, seen))

@@ -39,8 +39,9 @@ def decide_consumers(type_: str, secret: Body, marks: Marks, deleted: datetime, 
     if not finalizers:
         return Removing()
     message = (
-        f"Deletion waits: K-ORC holds {mention(secret)} by {', '.join(sorted(finalizers))}, for objects that log in"
-        f" with it. Delete them now, because its credential is revoked at {rfc3339(until)} at the latest."
+        f"Deletion waits: K-ORC objects still authenticate with {mention(secret)} (finalizers:"
+        f" {', '.join(sorted(finalizers))}). Delete those objects now, because the credential will be revoked at"
+        f" {rfc3339(until)} at the latest."
     )
     verdict = Verdict(
         type=type_, status=False, reason=SECRET_IN_USE, message=message, requeue_after=FROZEN_SECONDS, until=until

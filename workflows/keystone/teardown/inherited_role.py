@@ -13,9 +13,9 @@ from workflows.api.kinds import KORC_ROLE_ASSIGNMENT
 from workflows.keystone import korc
 
 CAUSE = (
-    "the user or group has this role on the project as an inherited grant, which K-ORC takes for the ordered one and"
-    " cannot remove. Ask Keystone's administrator to run `openstack role remove --inherited`; `c5c3-orders audit`"
-    " prints the whole command. The deletion then goes on by itself"
+    "the user or group has this role on the project as an inherited grant, which K-ORC mistakes for the ordered one"
+    " and cannot remove. Ask a Keystone administrator to run `openstack role remove --inherited`; `c5c3-orders audit`"
+    " prints the full command. The deletion then resumes automatically"
 )
 
 _SEVERAL_MATCHES = "found more than one matching"

@@ -21,7 +21,7 @@ from workflows.reconcile.decision import Act, patch, write
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.ownership import Marks
 
-_MESSAGE = "it may have endpoints that others have added, and stays until Keystone responds"
+_MESSAGE = "it may have endpoints that others have added, so it cannot be deleted until Keystone responds"
 
 
 def is_probed(service: Child) -> bool:
@@ -54,7 +54,7 @@ def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, se
         if (child.spec.get("resource") or {}).get("serviceRef") == name:
             # A restore has brought the endpoint back if a probe exists. That probe could find it as a foreign one.
             outdated = (write(Act.DELETE, probe),) if live is not None and not live.deleting else ()
-            return Asking(f"Endpoint {child.metadata.name} is deleted first", outdated).state()
+            return Asking(f"Endpoint {child.metadata.name} must be deleted first", outdated).state()
     if not korc.available(service) and korc.idle(service):
         return _detached(service, "K-ORC cannot search for its endpoints")
 
@@ -63,7 +63,7 @@ def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, se
         case Asking() as asking:
             return asking.state()
         case Found():
-            return _detached(service, "it has endpoints that the order did not make")
+            return _detached(service, "it has endpoints that the order did not create")
         case Gone():
             return ChildState(phase=Phase.READY)
 
@@ -74,7 +74,7 @@ def _without_plane(service: Child) -> ChildState:
     Detaching removes the child's login, which K-ORC needs to release it. The last write restores that login, because
     without the plane it could not be looked up later.
     """
-    detached = _detached(service, "its endpoints cannot be examined without the ControlPlane")
+    detached = _detached(service, "its endpoints cannot be checked without the ControlPlane")
     body = reference_to(service)
     login = patch(body, {"spec": {"cloudCredentialsRef": service.spec["cloudCredentialsRef"]}})
     return replace(detached, writes=(*detached.writes, write(Act.DELETE, body), login))

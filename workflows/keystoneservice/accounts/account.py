@@ -42,7 +42,7 @@ _REASONS = reasons_by_phase(
     waiting=reasons.WAITING_FOR_ACCOUNT,
 )
 _DELAYED = (
-    " (A new password is due. It is made after that, because it could not be delivered now; the old one stays valid.)"
+    " (A new password is due, but cannot be delivered until this is resolved. The old password stays valid until then.)"
 )
 _MAYBE_FOREIGN = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
 """In these phases, a child or its resource in Keystone is not known to be the order's."""
@@ -81,15 +81,15 @@ def admin_refusal(order: ServiceOrder, account: Account, *, may_own: bool) -> De
     name = account.effective_user(order.ref.name)
     if may_own:
         remedy = (
-            "The order may own it already, and deleting the order would delete the plane's admin: give the plane's"
-            " spec.korc.adminCredential an identity of its own again."
+            "The order may already own this user, so deleting the order could delete the ControlPlane's admin."
+            " Configure a separate user in the ControlPlane's spec.korc.adminCredential."
         )
     else:
-        remedy = "Delete this order and create it under another name; both names are immutable."
+        remedy = "Delete this order and create it under another name; the user and domain names are immutable."
     message = (
         f"User {name!r} in domain {account.effective_domain(plane)!r} is the admin of ControlPlane {plane.key}"
-        " (userName and domainName of its spec.korc.adminCredential): its password would be changed, and the plane"
-        f" locked out. {remedy}"
+        " (userName and domainName of its spec.korc.adminCredential). Managing this user would change its password and"
+        f" lock the ControlPlane out. {remedy}"
     )
     return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))
 
@@ -187,7 +187,7 @@ def _created_after(dependency: ChildState, state: ChildState, manifest: Body, se
     """
     if dependency.ready or seen.of(manifest) is not None or not applies(state):
         return state
-    message = f"{mention(manifest)} has yet to be created: {dependency.message}"
+    message = f"{mention(manifest)} cannot be created yet: {dependency.message}"
     return replace(state, writes=(), message=message, child=dependency.child)
 
 
@@ -207,7 +207,10 @@ def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen:
         wording=probing.Wording(
             named=f"project {account.project.name!r}",
             where=f"domain {account.effective_domain(order.plane)!r}",
-            remedy="It is never taken over: set project.create to false to work in it, in a new order.",
+            remedy=(
+                "Existing projects are never adopted. To use this project, create a new order with project.create set"
+                " to false."
+            ),
             recreate=recreate.account(order.spec, project_is_gone=True) if order.spec else "",
         ),
     )
@@ -219,8 +222,8 @@ def _collision_remedy(user_name: str) -> str:
     if keystone_name_key(user_name) == "admin":
         return "That is usually Keystone's administrator: delete this order, and create it under another name."
     return (
-        "It is not taken over silently: set spec.account.adopt to true to take it over, or remove the block. Adoption"
-        " replaces the user's password."
+        "Existing users are not adopted automatically. Set spec.account.adopt to true to adopt this user, or remove"
+        " spec.account. Adoption replaces the user's password."
     )
 
 
@@ -324,7 +327,7 @@ def _provisioned(order: ServiceOrder, account: Account, obstacle: str) -> Decisi
         type=reasons.ACCOUNT_READY,
         status=True,
         reason=reasons.ACCOUNT_PROVISIONED,
-        message=obstacle or f"User {name!r} of domain {account.effective_domain(order.plane)!r} can log in.",
+        message=obstacle or f"User {name!r} in domain {account.effective_domain(order.plane)!r} can log in.",
         requeue_after=FROZEN_SECONDS if obstacle else None,
     )
     return Decision(verdict=verdict)

@@ -28,7 +28,7 @@ from workflows.reconcile.verdict import not_ready
 
 _RETRY_SECONDS = 5
 """Shorter than the poll interval, so each poll repeats a failed fetch. External Secrets would back off for minutes."""
-_NOT_FETCHED = " (External Secrets has not fetched yet)"
+_NOT_FETCHED = " (External Secrets has not synced yet)"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,7 +118,7 @@ def _describe_immutable_secret(order: ServiceOrder, account: Account, seen: Seen
     for body in (delivery.source_secret(order), delivery.consumer(order.ref)):
         secret = seen.of(body)
         if secret is not None and secret.immutable:
-            return f"The scheduled password rotation waits, because {mention(body)} is immutable. Delete that Secret."
+            return f"The scheduled password rotation waits because {mention(body)} is immutable. Delete that Secret."
     return ""
 
 
@@ -168,8 +168,8 @@ def _push_again(order: ServiceOrder, seen: Seen) -> tuple[Write, ...]:
 
 def _wait(fetch: Body, detail: str, *writes: Write, linger: bool = False) -> Decision:
     message = (
-        f"The rotation waits until {mention(fetch)} has fetched from OpenBao again{detail}."
-        " The old password stays valid until then."
+        f"The rotation waits until {mention(fetch)} has synced from OpenBao again{detail}. The old password stays"
+        " valid until then."
     )
     verdict = not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message)
     return Decision(verdict=verdict, writes=writes, linger=linger)

@@ -54,7 +54,7 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
     """
     if content is None:
         name = f"Secret {order.plane.namespace}/{delivery.password_name(order.ref, generation)}"
-        return _wait(f"{name} has no password to deliver; the update `rotate` makes the next one.")
+        return _wait(f"{name} has no password to deliver. Use the `rotate` workflow update to generate a new one.")
     # Each check returns None once its part is done.
     return (
         _check_source(order, content, seen)
@@ -83,12 +83,12 @@ def _check_push(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decis
     if source_deleted(pushed):
         # This PushSecret never reads its source again. Deleting it is safe, because it has nothing left in OpenBao.
         message = (
-            f"{mention(push)} is deleted and created again, because its source Secret was missing for a"
-            f" time{ready_detail(pushed)}"
+            f"{mention(push)} is being recreated because its source Secret was temporarily"
+            f" missing{ready_detail(pushed)}"
         )
         return _wait(message, write(Act.DELETE, push, exact=True))
     if not _has_pushed(pushed, seen.of(delivery.external_reference(order.ref)), content.digest):
-        return _wait(f"{mention(push)} has not brought the password to OpenBao yet{ready_detail(pushed)}")
+        return _wait(f"{mention(push)} has not pushed the credential to OpenBao yet{ready_detail(pushed)}")
     return None
 
 
@@ -162,10 +162,10 @@ def _describe_stale(consumer: Child | None, stale_keys: list[str]) -> str:
     if consumer is None:
         return "does not exist yet"
     if all(map(formats.is_additional_key, stale_keys)):
-        state = f"holds the current login, but is out of date in {', '.join(stale_keys)}"
+        state = f"contains the current credential, but has outdated keys ({', '.join(stale_keys)})"
     else:
-        state = "does not hold the current password yet"
-    return f"{state}, and is immutable, so delete it" if consumer.immutable else state
+        state = "does not contain the current credential yet"
+    return f"{state}, and must be deleted because it is immutable" if consumer.immutable else state
 
 
 def _push_again(pushed: Child, external: Child | None, consumer: Child | None, now: datetime) -> tuple[Write, ...]:
@@ -264,7 +264,7 @@ def _without_own_labels(wanted: Body) -> Body:
 
 
 def _apply(manifest: Body) -> Decision:
-    return _wait(f"{mention(manifest)} has yet to be written.", write(Act.APPLY, manifest))
+    return _wait(f"{mention(manifest)} has not been applied yet.", write(Act.APPLY, manifest))
 
 
 def _without(metadata: Body, field: str) -> Body:
