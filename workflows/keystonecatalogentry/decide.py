@@ -82,9 +82,9 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
     return gates.Gate(
         reason=reasons.NOT_ALLOWED,
         message=(
-            f"ControlPlane {plane_key} does not allow catalog entries for namespace {order.namespace!r} on"
-            f" {order.location}. The order is frozen until allowCatalogEntries is set to true for that namespace in"
-            " spec.namespaceAssignments."
+            f"ControlPlane {plane_key} assigns namespace {order.namespace!r} on {order.location}"
+            " without allowCatalogEntries (spec.namespaceAssignments)."
+            " The order is frozen until that field is set to true."
         ),
         requeue_after=FROZEN_SECONDS,
     )
@@ -136,7 +136,7 @@ def _service(order: EntryOrder, seen: Seen) -> ChildState:
         if not type_state.ready:
             return type_state
     probed = order.entry.probed(
-        remedy="This order cannot adopt an existing service. Create an order with a different serviceName.",
+        remedy="An order never takes over an existing service. Create an order with a different serviceName.",
         recreate="Delete this order and create it again.",
     )
     return provisioning.decide_probed(order.ref, probed, seen)

@@ -137,9 +137,9 @@ def _user(order: UserOrder, generation: int) -> probing.Probed:
         wording=probing.Wording(
             named=f"user {order.name!r}",
             where=f"domain {children.plane.admin_domain!r}",
-            remedy="This order cannot adopt an existing user. Delete this order and pick another userName.",
+            remedy="An order never takes over an existing user. Delete this order and pick another userName.",
             if_claimed=(
-                "This order cannot adopt an existing user, but resumes automatically if the other order is deleted."
+                "An order never takes over an existing user. This order resumes if the other order is deleted."
                 " Otherwise, delete this order and pick another userName."
             ),
             recreate="Delete this order and create it again.",
