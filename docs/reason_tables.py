@@ -13,7 +13,7 @@ _LONGEST_REPEATED = 300
 
 def reasons() -> str:
     """Returns one row for each reason. The reason in lower case is the row's anchor."""
-    lines = ["| reason | meaning, and what to do |", "| --- | --- |"]
+    lines = ["| Reason | Meaning and fix |", "| --- | --- |"]
     first_with_text: dict[str, str] = {}
     texts = _texts()
     for reason in sorted(texts, key=str.lower):
@@ -48,7 +48,7 @@ def _places(kinds: list[str], conditions: list[str]) -> list[str]:
     if not kinds:
         return ["an order"]
     if len(kinds) == 1 and len(conditions) == 1:
-        return [f"{conditions[0]} of a {kinds[0]}"]
+        return [f"the {conditions[0]} condition of a {kinds[0]}"]
     return [f"a {kind}" for kind in kinds]
 
 
@@ -58,5 +58,5 @@ def _text(remedy: Remedy) -> str:
         who = f"**{_WHO[remedy.who]}:** " if remedy.who else ""
         text += f"<br>{who}{remedy.help.format_map(PLACEHOLDERS)}"
     if remedy.see:
-        text += f" See [the details]({remedy.see})."
+        text += f" [Learn more]({remedy.see})."
     return text

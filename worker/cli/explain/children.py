@@ -115,7 +115,7 @@ def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:
     state, message = _state(kind, child, raw)
     if child.deleting:
         state = "deleting"
-        holders = f"held by {', '.join(meta.finalizers) or 'nobody'}"
+        holders = f"finalizers: {', '.join(meta.finalizers) or 'none'}"
         message = f"{holders}; {message}" if message else holders
     return ExplainedChild(
         kind=kind.kind,
@@ -142,7 +142,7 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     if ready is None:
         if not kind.group or kind == VAULT_DYNAMIC_SECRET:
             return "there", ""  # these kinds have no status
-        return "waiting", "its controller has not reported on it yet"
+        return "waiting", "its controller has not reported a status yet"
     if ready.status == "True":
         return "ready", ""
     return "waiting", ready.message or ready.reason
@@ -151,7 +151,7 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
 def _fate(child: Child) -> str:
     """Returns a remark on a project that outlives its order, and an empty string for any other child."""
     if projects.IMPORTS in child.metadata.labels:
-        return "an existing project: never changed or deleted"
+        return "existing project: never changed or deleted by the operator"
     if child.kind == KORC_PROJECT and projects.is_retained(child):
-        return "retained: it stays when the order is deleted"
+        return "retained: the project is kept when the order is deleted"
     return ""

@@ -47,7 +47,7 @@ def print_report(out: Console, explained: Explained) -> None:
         show.table(out, [_condition_row(condition, explained.conditions) for condition in explained.conditions])
     _print_remedy(out, explained)
     if explained.children:
-        _print_title(out, "Children that you may read" if explained.partial else "Children")
+        _print_title(out, "Children (only those you have permission to read)" if explained.partial else "Children")
         show.table(out, [_child_row(child, out.width) for child in explained.children])
     if explained.run:
         _print_run(out, explained.run)
@@ -61,28 +61,32 @@ def _print_title(out: Console, title: str) -> None:
 
 
 def _absence(explained: Explained) -> str:
-    fact = "could not be read" if report.ORDER_PART in explained.failed else "there is no such order"
+    fact = "could not be read" if report.ORDER_PART in explained.failed else "order not found"
     if explained.children:
-        fact += " (its children are below)"
+        fact += " (its child objects are listed below)"
     return f"{explained.workflow_id}: {fact}{lookup.did_you_mean(explained.suggestions)}"
 
 
 def _print_head(out: Console, explained: Explained, order: Order) -> None:
     show.paragraph(out, f"{explained.workflow_id} is {_state(order)}", "bold")
     names_plane = order.control_plane and order.kind != CONTROL_PLANE.kind
-    origin = f"plane {order.control_plane}, ordered" if names_plane else "created"
-    place = "" if order.cluster == MANAGEMENT else f", on {order.cluster}"
+    origin = f"ControlPlane {order.control_plane}, order created" if names_plane else "created"
+    place = "" if order.cluster == MANAGEMENT else f", on cluster {order.cluster}"
     show.paragraph(out, f"{origin} {age(order.created)} ago{place}")
     if credential := explained.credential:
         show.paragraph(out, f"credential: {_credential(credential)}")
         if credential.expiring and credential.expires:
             show.paragraph(out, _expiry_warning(credential.expires, order), "yellow")
     if explained.run and explained.run.stuck:
-        stuck = "Its run is stuck, so its status may be stale, and edits and a deletion have to wait."
+        stuck = "The order's workflow is stuck, so its status may be stale, and updates and deletion are blocked."
         show.paragraph(out, f"{stuck} {runs.UNSTICK}", "yellow")
     if explained.unserved:
-        show.paragraph(out, f"It has no open run, so its status may be stale. {runs.RESTART}", "yellow")
-        show.paragraph(out, "If `c5c3-orders run` serves it, TEMPORAL_ADDRESS may name another Temporal.", "yellow")
+        show.paragraph(out, f"The order has no running workflow, so its status may be stale. {runs.RESTART}", "yellow")
+        show.paragraph(
+            out,
+            "If `c5c3-orders run` manages this order, TEMPORAL_ADDRESS may point to the wrong Temporal server.",
+            "yellow",
+        )
 
 
 def _state(order: Order) -> str:
@@ -109,7 +113,7 @@ def _expiry_warning(at: datetime, order: Order) -> str:
     text = f"The delivered credential {describe_expiry(at)} and has not been replaced."
     if order.ready:
         return f"{text} To replace it, run `c5c3-orders rotate {order.ref.workflow_id}`."
-    return f"{text} Fix the cause below, so that the order can rotate it."
+    return f"{text} Fix the cause below, so that the operator can rotate it."
 
 
 def _condition_row(condition: ExplainedCondition, conditions: Sequence[ExplainedCondition]) -> Row:
@@ -155,19 +159,17 @@ def _child_row(child: ExplainedChild, width: int) -> Row:
 
 
 def _print_run(out: Console, run: ExplainedRun) -> None:
-    _print_title(out, f"Run ({run.workflow_type}, {run.status.lower()}, started {age(run.started)} ago)")
+    _print_title(out, f"Workflow run ({run.workflow_type}, {run.status.lower()}, started {age(run.started)} ago)")
     if run.link:
         show.paragraph(out, run.link)
     for step in run.pending:
         show.paragraph(out, _pending(step))
     if run.untaken is not None:
-        show.paragraph(
-            out, f"no worker has taken up what is next, for {age(run.untaken)} now: see `c5c3-orders doctor`"
-        )
+        show.paragraph(out, f"no worker has picked up the next task for {age(run.untaken)}: run `c5c3-orders doctor`")
     elif run.stuck:
-        show.paragraph(out, "stuck, because its workflow task fails")
+        show.paragraph(out, "stuck because its workflow task is failing")
     elif not run.pending and run.status == "Running":
-        show.paragraph(out, "idle until a dependency changes or a date is due")
+        show.paragraph(out, "idle until a dependency changes or a scheduled action is due")
     queued = {step.name for step in run.pending if step.queued}
     for reconciliation in run.passes:
         causes = ", ".join(reconciliation.causes) or "polling"
@@ -178,7 +180,7 @@ def _print_run(out: Console, run: ExplainedRun) -> None:
 def _step_row(step: ExplainedStep, *, is_queued: bool) -> Row:
     unfinished = "queued" if is_queued else "running"
     duration = unfinished if step.seconds is None else f"{step.seconds:.2f} s"
-    tries = f"{step.attempts} tries" if step.attempts > 1 else ""
+    tries = f"{step.attempts} attempts" if step.attempts > 1 else ""
     cells = [styled(f"{step.at:%H:%M:%S}Z {step.name}"), styled(duration), styled(tries)]
     return Row(cells, [styled(step.outcome, "red" if step.failed else "")])
 
@@ -187,10 +189,10 @@ def _pending(step: ExplainedStep) -> str:
     again = ""
     if step.next_try:
         seconds = max(0, round((step.next_try - datetime.now(UTC)).total_seconds()))
-        again = f", again in {seconds} s"
+        again = f", next in {seconds} s"
     if step.name == runs.POLL:  # the conditions have the cause
-        return f"waits for {age(step.at)} (check {step.attempts}{again})"
+        return f"waiting for {age(step.at)} (check {step.attempts}{again})"
     if step.queued:
-        return f"{step.name} is queued for {age(step.at)}, until a worker has room. Tenants take turns."
+        return f"{step.name} has been queued for {age(step.at)}, waiting for worker capacity (shared by all tenants)"
     failure = f": {step.outcome}" if step.outcome else ""
-    return f"is at {step.name} for {age(step.at)} (try {step.attempts}{again}){failure}"
+    return f"running {step.name} for {age(step.at)} (attempt {step.attempts}{again}){failure}"

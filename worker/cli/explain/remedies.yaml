@@ -10,33 +10,37 @@
       reasons:
         AllReady:
           meaning: >-
-            True: everything that was ordered exists.
+            True: all requested resources exist.
         NotAllReady:
-          meaning: Another condition is False, a step has failed, or a deletion is waiting. The message has the cause.
+          meaning: Another condition is False, a step failed, or the deletion is blocked. The message gives the cause.
           help: >-
-            Look up the reason of the first other condition that is False. `c5c3-orders explain {order}` shows them all.
+            Look up the reason of the first other condition that is False. `c5c3-orders explain {order}` shows all
+            conditions.
         Paused:
-          meaning: The order or its plane has the annotation `c5c3.io/paused`, so nothing is written.
+          meaning: >-
+            The order or its ControlPlane has the annotation `c5c3.io/paused`, so the operator updates only the order's
+            status.
           who: tenant
           help: >-
-            Run `c5c3-orders unpause {order}`. If the message names the plane or another order, unpause that instead;
-            only the platform team can unpause a plane.
+            Run `c5c3-orders unpause {order}`. If the message names the ControlPlane or another order, unpause that
+            instead; only the platform team can unpause a ControlPlane. A pause also stops credential rotation, so
+            credentials can expire during a long pause.
     - conditions: []
       reasons:
         Deleting:
           meaning: The order is being deleted.
           who: tenant
           help: >-
-            Wait. If the order stays, the message of `Ready` names what the deletion waits for, and `c5c3-orders explain
-            {order}` shows the children that are left.
+            Wait for the deletion to finish. If it is stuck, the message of the `Ready` condition shows what it is
+            waiting for, and `c5c3-orders explain {order}` lists the remaining child objects.
         AccessRevoked:
           meaning: The platform team has revoked the namespace's access.
           who: platform
-          help: To give the access back, run `c5c3-orders revoke {place} --plane {plane} --undo`.
+          help: To restore access, run `c5c3-orders revoke {place} --plane {plane} --undo`.
         ControlPlaneNotFound:
           meaning: >-
-            The ControlPlane that the order names does not exist. On a target cluster, the reason is
-            `NamespaceNotAssigned` instead.
+            The referenced ControlPlane does not exist. An order on a target cluster reports `NamespaceNotAssigned`
+            instead.
           who: tenant
           help: >-
             If the order was Ready before, keep it, and ask the platform team to restore the ControlPlane. Otherwise
@@ -56,15 +60,16 @@
     - conditions: []
       reasons:
         NamespaceNotAssigned:
-          meaning: The plane does not let this namespace order on this cluster. The order is frozen.
+          meaning: The ControlPlane does not allow orders from this namespace on this cluster. The order is frozen.
           who: platform
           help: >-
-            Assign the namespace, with the roles that it may order: `c5c3-orders plane assign {plane} {place}=ROLE,...`
+            Assign the namespace and list the roles that it may request: `c5c3-orders plane assign {plane}
+            {place}=ROLE,...`
           frozen: true
         ClusterNameTooLong:
           meaning: The target cluster's name has more than 63 characters, so it does not fit in a label.
           who: platform
-          help: Register the cluster again, with a Secret that has a shorter name, and delete the former Secret.
+          help: Register the cluster again using a Secret with a shorter name, and delete the previous Secret.
           in_message: true
 
 - kinds:
@@ -78,57 +83,58 @@
     - conditions: []
       reasons:
         WaitingForAdminCredential: &waiting-for-admin-credential
-          meaning: K-ORC cannot log in as the plane's admin yet, or no longer.
+          meaning: >-
+            The ControlPlane's admin credential is not ready yet or has stopped working, so K-ORC cannot authenticate.
           who: platform
           help: >-
-            Run `c5c3-orders list controlplanes --not-ready`, and look up the plane's reason. The order goes on by
-            itself once the plane is Ready.
+            Run `c5c3-orders list controlplanes --not-ready`, and look up the reason that the ControlPlane reports. The
+            order continues automatically once the ControlPlane is Ready.
     - conditions: [ProjectReady, UserReady, AssignmentReady, CredentialReady, CatalogReady, AccountReady]
       reasons:
         MissingInKeystone:
-          meaning: A resync has found that a resource was deleted in Keystone, or that a role was withdrawn.
+          meaning: A resync found that a resource or role assignment was deleted in Keystone.
           who: platform
           help: >-
-            For a role, an endpoint or an application credential, run the command in the message, and then
-            `c5c3-orders resync {order}`. A deleted project or user cannot be brought back: the tenant deletes its order
-            and creates it again. For a KeystoneService, follow the message instead.
+            For a role, an endpoint or an application credential, run the command in the message, and then `c5c3-orders
+            resync {order}`. A deleted project or user cannot be restored, so the tenant must delete and recreate its
+            order. For a KeystoneService, follow the message instead.
         DisabledInKeystone:
-          meaning: A resync has found that a resource was disabled in Keystone. An order never enables it again.
+          meaning: A resync found that a resource was disabled in Keystone. The operator never re-enables it.
           who: platform
           help: >-
-            If that was not intended, run the `openstack` command of the message as Keystone's administrator, and then
-            `c5c3-orders resync {order}`.
+            If the resource was disabled by mistake, run the `openstack` command in the message as a Keystone
+            administrator, and then `c5c3-orders resync {order}`.
         ChangedInKeystone:
-          meaning: A resync has found that a name, type, URL, interface or region was changed in Keystone.
+          meaning: A resync found that a name, type, URL, interface or region was changed in Keystone.
           who: platform
           help: >-
-            Run the `openstack` command of the message as Keystone's administrator, which undoes the change. Then run
+            To revert the change, run the `openstack` command in the message as a Keystone administrator. Then run
             `c5c3-orders resync {order}`.
         NotCheckedInKeystone:
-          meaning: The condition stays True, but Keystone has not answered the last resync.
+          meaning: The last resync could not check Keystone for drift. The condition stays True.
           who: platform
           help: >-
-            Run `c5c3-orders explain ControlPlane {plane}` to see whether the admin's login works, and check that
-            Keystone answers. Then run `c5c3-orders resync {order}`.
+            Run `c5c3-orders explain ControlPlane {plane}` to see whether the admin credential works, and check that
+            Keystone is reachable. Then run `c5c3-orders resync {order}`.
     - conditions: [ProjectReady, UserReady, CatalogReady, AccountReady]
       reasons:
         ProbingForCollision:
-          meaning: K-ORC has not reported yet whether the name is free in Keystone.
+          meaning: The order is waiting for K-ORC to check whether the name is available in Keystone.
           who: platform
           help: >-
-            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
-            each child. If K-ORC has reported nothing, check that its Deployment runs.
+            This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows K-ORC's message
+            for each child object. If K-ORC has reported nothing, check that its Deployment is running.
     - conditions: [ProjectReady, UserReady, CredentialReady, CatalogReady, AccountReady]
       reasons:
         TransportErrorRetryFailed:
           meaning: >-
-            K-ORC has given up after a network error, and the worker was not able to reset the object's status so that
-            K-ORC tries again.
+            K-ORC stopped retrying after a network error, and the worker could not reset the object's status to trigger
+            a retry.
           who: platform
           help: >-
-            The worker probably lacks an RBAC rule, which `c5c3-orders doctor` names. Add `rbac.create: true` to your
-            values and upgrade the chart. Without Helm, repeat `c5c3-orders install` with the options that you installed
-            with.
+            The worker is probably missing an RBAC rule. Run `c5c3-orders doctor` to identify it. Add `rbac.create:
+            true` to your Helm values and upgrade the chart. Without Helm, rerun `c5c3-orders install` with your
+            original options.
 
 - kinds: [KeystoneProject]
   tables:
@@ -139,62 +145,63 @@
             True: the project exists.
         ProjectCollision:
           meaning: >-
-            Keystone has a project of this name that the order did not create, another order claims the name, or the
-            plane reserves it.
+            The project name is unavailable: Keystone has a project with this name that the order did not create,
+            another order has claimed the name, or the ControlPlane reserves it.
           who: tenant
           help: >-
-            Delete the order, and create it again with another `spec.projectName`. To use the project that
-            exists instead, set `spec.existing: true`, and have the platform team run the command in the message.
+            Delete the order, and recreate it with a different `spec.projectName`. To use the existing project instead,
+            set `spec.existing: true`, and ask the platform team to run the command in the message.
           in_message: true
         ProjectNotAllowed:
           meaning: >-
-            The order has `spec.existing: true`, and the namespace's entry in the plane does not list a project of this
-            name and domain in `allowedProjects`. The order is frozen.
+            The order sets `spec.existing: true`, but the ControlPlane's namespace assignment does not list a project
+            with this name and domain in `allowedProjects`. The order is frozen.
           who: platform
           help: >-
-            Check that the project belongs to this team, and run the command in the message. Every role and group that
-            the entry allows then applies on the project.
+            Check that the project belongs to this team, and run the command in the message. The team can then use every
+            role and group in its namespace assignment on that project.
           in_message: true
         WaitingForProject:
           meaning: K-ORC is creating or updating the project.
           who: platform
           help: >-
-            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
-            each child. If K-ORC has reported nothing, check that its Deployment runs.
+            This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows K-ORC's message
+            for each child object. If K-ORC has reported nothing, check that its Deployment is running.
         ProjectFailed:
           meaning: >-
-            K-ORC has given up or has created a second project, the project was deleted, disabled or renamed in
-            Keystone, or the id in the plane's `allowedProjects` is not that of the project.
+            K-ORC reported a terminal error or created a second project; the project was deleted, disabled or renamed in
+            Keystone; or the ID in the ControlPlane's `allowedProjects` does not match the project.
           who: platform
           help: >-
-            Undo the change in Keystone that the message names, correct the plane's entry, or remove the cause that
-            K-ORC quotes, and run `c5c3-orders resync {order}`. If the project was deleted, the tenant has to replace
-            the order: delete it and create it again. Choose between two projects by a command in the message.
+            Depending on the message, revert the change in Keystone, correct the ControlPlane's namespace assignment, or
+            fix the error that K-ORC reports. Then run `c5c3-orders resync {order}`. If the project was deleted, the
+            tenant must delete and recreate the order. If there are two projects, choose one by running the matching
+            command in the message.
         ProjectError:
           meaning: >-
-            `existing` was changed after the order got its project, or the ControlPlane now allows a different project
-            ID. Otherwise, a request to Kubernetes has failed, a name cannot be used, or another object has the name of
-            one of the order's children.
+            `existing` was changed after the project was provisioned, or the ControlPlane now allows a different project
+            ID. Otherwise, a Kubernetes API request failed, a name is invalid, or the name of a child object is already
+            in use.
           who: platform
           help: >-
             If the message mentions `existing` or a project ID, revert that edit or follow the message. Otherwise, run
-            `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. A failed request is retried automatically.
-            If the message names an object that this order did not create, have the tenant order under another name.
+            `c5c3-orders doctor` to check for a missing RBAC rule or CRD. A failed request is retried automatically. If
+            the message names an object that this order did not create, ask the tenant to use a different order name.
             Deleting that object would also delete the resource that it manages.
         ReferencedByRoleAssignments: &referenced-by-role-assignments
-          meaning: The deletion waits, because KeystoneRoleAssignments still refer to this order.
+          meaning: The deletion is blocked because KeystoneRoleAssignments still refer to this order.
           who: tenant
           help: >-
-            To finish the deletion, delete the listed orders. If one is already being deleted, `c5c3-orders explain` for
-            that order shows what it waits for. If the deletion was a mistake and the listed orders are not being
+            To finish the deletion, delete the listed orders. If one is already being deleted, run `c5c3-orders explain`
+            on it to see what it is waiting for. If the deletion was a mistake and the listed orders are not being
             deleted, you can undo it.
           see: how-to/deletions.md#undo-a-blocked-deletion
         ReferencedByApplicationCredentials: &referenced-by-application-credentials
-          meaning: The deletion waits, because KeystoneApplicationCredentials still refer to this order.
+          meaning: The deletion is blocked because KeystoneApplicationCredentials still refer to this order.
           who: tenant
           help: >-
-            To finish the deletion, delete the listed orders. If one is already being deleted, `c5c3-orders explain` for
-            that order shows what it waits for. If the deletion was a mistake and the listed orders are not being
+            To finish the deletion, delete the listed orders. If one is already being deleted, run `c5c3-orders explain`
+            on it to see what it is waiting for. If the deletion was a mistake and the listed orders are not being
             deleted, you can undo it.
           see: how-to/deletions.md#undo-a-blocked-deletion
 
@@ -204,80 +211,78 @@
       reasons:
         UserProvisioned:
           meaning: >-
-            True: the user exists with its password.
+            True: the user exists and its password is set.
         ServiceAccountCollision:
           meaning: >-
-            Keystone has a user of this name that the order did not create, another order claims the name, or the plane
-            reserves it.
+            The user name is unavailable: Keystone has a user with this name that the order did not create, another
+            order has claimed the name, or the ControlPlane reserves it.
           who: tenant
-          help: Delete the order, and create it again with another `spec.userName`.
+          help: Delete the order, and recreate it with a different `spec.userName`.
           in_message: true
         SecretStoreNotReady: &secret-store-not-ready
-          meaning: >-
-            The SecretStore through which External Secrets reaches OpenBao is missing, being deleted or not Ready.
+          meaning: The SecretStore that connects External Secrets to OpenBao is missing, being deleted or not Ready.
           who: platform
           help: >-
-            If you have no OpenBao, turn the backup off: `c5c3-orders run --no-backup`, the chart's
-            `backup.enabled=false`, or `C5C3_BACKUP=false`.
-            With OpenBao, create a missing store by
-            `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`, with the namespace
-            that the message names. If the ControlPlane's `spec.secretStoreRef` names another store, create that one
-            instead. If the store is not Ready, check that OpenBao is unsealed. If it stays in deletion, the message has
-            the command that releases it.
+            If you do not use OpenBao, disable backups with `c5c3-orders run --no-backup`, the Helm value
+            `backup.enabled=false`, or `C5C3_BACKUP=false`. Otherwise, create a missing store by running `c5c3-orders
+            openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE` with the namespace from the message.
+            If the ControlPlane's `spec.secretStoreRef` names another store, create that one instead. If the store is
+            not Ready, check that OpenBao is unsealed. If its deletion is stuck, the message includes a command that
+            removes its finalizers.
         WaitingForServiceAccounts:
           meaning: K-ORC is creating the user or setting its password.
           who: platform
           help: >-
-            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
-            each child. If K-ORC has reported nothing, check that its Deployment runs.
+            This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows K-ORC's message
+            for each child object. If K-ORC has reported nothing, check that its Deployment is running.
         RotationRefused:
-          meaning: Keystone refuses the next password. The current one stays valid.
+          meaning: Keystone rejected the new password. The current password stays valid.
           who: platform
           help: >-
-            The message quotes Keystone's answer. Relax the rule that refuses the generated password, such as
+            The message includes Keystone's response. Relax the rule that rejects the generated password, such as
             `password_regex` under `[security_compliance]` in Keystone's configuration.
         ServiceAccountsFailed:
           meaning: >-
-            K-ORC has given up, the password has expired, or the user was deleted, disabled or renamed in Keystone.
+            K-ORC reported a terminal error, the password has expired, or the user was deleted, disabled or renamed in
+            Keystone.
           who: platform
           help: >-
-            Undo the change in Keystone that the message names, or remove the cause that K-ORC quotes, and run
-            `c5c3-orders resync {order}`. For an expired password, the message has the commands. If the user was
-            deleted, the tenant deletes the order and creates it again.
+            Depending on the message, revert the change in Keystone or fix the error that K-ORC reports. Then run
+            `c5c3-orders resync {order}`. For an expired password, run the commands in the message. If the user was
+            deleted, the tenant must delete and recreate the order.
         ServiceAccountError: &error
-          meaning: >-
-            A request to Kubernetes has failed, a name cannot be used, or another object has the name of one of the
-            order's children.
+          meaning: A Kubernetes API request failed, a name is invalid, or the name of a child object is already in use.
           who: platform
           help: >-
-            Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. A failed request is retried automatically.
-            If the message names an object that this order did not create, have the tenant order under another name.
+            Run `c5c3-orders doctor` to check for a missing RBAC rule or CRD. A failed request is retried automatically.
+            If the message names an object that this order did not create, ask the tenant to use a different order name.
             Deleting that object would also delete the resource that it manages.
         ReferencedByRoleAssignments: *referenced-by-role-assignments
         ReferencedByApplicationCredentials: *referenced-by-application-credentials
     - conditions: [DeliveryReady]
       reasons:
         WaitingForServiceAccounts:
-          meaning: There is no password to deliver yet.
+          meaning: There is no password to write to the Secret yet.
           who: platform
-          help: Look up the reason of `UserReady`. The Secret is delivered once that condition is True.
+          help: Look up the reason of the `UserReady` condition. The Secret is written once that condition is True.
         ProjectNotFound:
           meaning: >-
             `spec.secret.projectRef` names a KeystoneProject that does not exist in this namespace.
           who: tenant
-          help: Create that KeystoneProject, or correct the field.
+          help: Create the missing KeystoneProject, or correct `spec.secret.projectRef`.
         ControlPlaneMismatch: &control-plane-mismatch
-          meaning: This order and one that it refers to name different planes.
+          meaning: This order refers to an order that uses a different ControlPlane.
           who: tenant
-          help: Delete the order that has the wrong `spec.controlPlaneRef`, and create it again.
+          help: Delete the order that has the wrong `spec.controlPlaneRef`, and recreate it with the correct value.
         WaitingForProject: &waiting-for-project
           meaning: The KeystoneProject that this order refers to is not Ready yet.
           who: tenant
-          help: If this lasts, run `c5c3-orders list ksproj {scope}`, and look up the project's reason.
+          help: >-
+            If this persists, run `c5c3-orders list ksproj {scope}`, and look up the reason that the project reports.
         NoRoleOnProject:
-          meaning: The user has no role on the project that `spec.secret.projectRef` names.
+          meaning: The user has no role on the project in `spec.secret.projectRef`.
           who: tenant
-          help: Create a KeystoneRoleAssignment for this user and that project, or remove the field.
+          help: Create a KeystoneRoleAssignment for this user and project, or remove `spec.secret.projectRef`.
           in_message: true
 
 - kinds: [KeystoneRoleAssignment]
@@ -289,85 +294,87 @@
             True: the user or group has the role.
         RoleNotAllowed:
           meaning: >-
-            The plane does not let this namespace order the role. The order is frozen, and a role that was granted
-            before stays.
+            The ControlPlane does not allow this role in this namespace. The order is frozen. If the role was already
+            granted, it is not revoked.
           who: platform
           help: >-
-            If `spec.role` is misspelt, the tenant deletes the order and creates it again. To allow a role other than
-            `admin` and `service`, run `c5c3-orders plane assign {plane} {place}=ROLE,...` with all of the namespace's
-            roles, because that replaces the list.
+            If `spec.role` is misspelled, the tenant must delete and recreate the order. To allow a role other than
+            `admin` and `service`, run `c5c3-orders plane assign {plane} {place}=ROLE,...`. Include all of the
+            namespace's roles, because the command replaces the list.
           frozen: true
         GroupNotAllowed:
           meaning: >-
-            The plane does not let this namespace name the group. The order is frozen, and a role that was granted
-            before stays.
+            The ControlPlane does not allow this group in this namespace. The order is frozen. If the role was already
+            granted, it is not revoked.
           who: platform
           help: >-
-            If the namespace should have the group, run `c5c3-orders plane assign {plane} {place} --group NAME@DOMAIN`.
-            That replaces the list, so repeat `--group` for each group that is allowed already. With CobaltCore's CRD of
-            ControlPlane, no group can be allowed.
+            If the namespace should be allowed to use the group, run `c5c3-orders plane assign {plane} {place} --group
+            NAME@DOMAIN`. The command replaces the list, so repeat `--group` for each group that is already allowed.
+            CobaltCore's ControlPlane CRD does not support allowing groups.
           frozen: true
         WaitingForGroup:
-          meaning: Keystone has not found the group or its domain.
+          meaning: The group or its domain was not found in Keystone.
           who: platform
           help: >-
             Check the name with `openstack group list --domain DOMAIN`, and create the group if it is missing. The order
-            then goes on by itself.
+            then continues automatically.
         GroupNameMismatch:
-          meaning: Keystone has found a group whose name is spelled differently, for example with other accents.
+          meaning: Keystone returned a group whose name is spelled differently, for example with different accents.
           who: tenant
           help: >-
-            Delete the order. If the message names the group that you mean, have the platform team allow it in that
-            spelling, and order it so.
+            Delete the order. If the message names the intended group, ask the platform team to allow that exact
+            spelling, and use it in a new order.
           in_message: true
         DuplicateRoleAssignment:
-          meaning: Another order has the same user or group, project and role, perhaps under other names.
+          meaning: >-
+            Another order requests the same role for the same user or group and project, possibly through different
+            references.
           who: tenant
           help: >-
-            Delete one of the two orders. The message names the other if it is in your namespace. Otherwise the role is
-            granted already, and this order takes it over once the other is deleted.
+            Delete one of the two orders. The message names the other order if it is in your namespace. Otherwise, the
+            role is already granted, and this order takes it over once the other order is deleted.
           in_message: true
         RoleAssignmentCollision:
-          meaning: The group already has the role on the existing project, and no order has granted it.
+          meaning: The group already has the role on the existing project, but the role was not granted by an order.
           who: tenant
           help: >-
-            Delete the order, which leaves the role as it is. If the order is to own the role, an administrator removes
-            it with `openstack role remove`, and the order then grants it.
+            Delete the order, which leaves the role in place. To have the order manage the role instead, ask an
+            administrator to remove the role with `openstack role remove`. The order then grants it again.
           in_message: true
         ProjectNotAllowed:
           meaning: >-
-            The plane does not let this namespace use the existing project. The order is frozen, and a role that was
-            granted before stays.
+            The ControlPlane does not allow this namespace to use the existing project. The order is frozen. If the role
+            was already granted, it is not revoked.
           who: platform
           help: >-
-            If the namespace should have the project, run `c5c3-orders plane assign {plane} {place} --project NAME`.
+            If the namespace should be allowed to use the project, run `c5c3-orders plane assign {plane} {place}
+            --project NAME`.
           frozen: true
         WaitingForServiceAccounts:
           meaning: K-ORC has not found or granted the role yet.
           who: platform
           help: >-
-            If this lasts, compare `spec.role` with the output of `openstack role list`. Create a missing role, or have
-            the tenant order one that exists.
+            If this persists, compare `spec.role` with the output of `openstack role list`. If the role is missing,
+            create it or ask the tenant to request an existing role.
         RoleAssignmentFailed:
-          meaning: K-ORC has given up granting the role.
+          meaning: K-ORC reported a terminal error while granting the role.
           who: platform
-          help: >-
-            Remove the cause that the message quotes from K-ORC. The tenant then deletes the order and creates it again.
+          help: Fix the K-ORC error shown in the message. The tenant must then delete and recreate the order.
         RoleAssignmentError:
           meaning: >-
-            K-ORC lacks the CRD RoleAssignment or Group, a name cannot be used, or a request to Kubernetes has failed.
+            K-ORC's RoleAssignment or Group CRD is not installed, a name is invalid, or a Kubernetes API request failed.
           who: platform
           help: >-
-            Run `c5c3-orders doctor`, which finds a missing CRD or RBAC rule. Roles need a K-ORC that is newer than
-            2.6.0. If the message objects to a name, the tenant orders under another.
+            Run `c5c3-orders doctor` to check for a missing CRD or RBAC rule. Role assignments require a K-ORC version
+            newer than 2.6.0. If the message reports a problem with a name, the tenant must use a different name.
         ReferencedByApplicationCredentials:
           meaning: >-
-            The deletion waits, because KeystoneApplicationCredentials need this role. It is the user's last role on the
-            project, or they were deleted less than ten minutes ago.
+            The deletion is blocked because KeystoneApplicationCredentials still need this role. Either it is the user's
+            last role on the project, or their deletion started less than ten minutes ago.
           who: tenant
           help: >-
-            Unless the listed orders are being deleted, delete them, or order another role for the user and project. If
-            the deletion was a mistake, you can undo it instead.
+            Unless the listed orders are already being deleted, delete them or request another role for the same user
+            and project. If the deletion was a mistake, you can undo it instead.
           see: how-to/deletions.md#undo-a-blocked-deletion
 
 - kinds: [KeystoneApplicationCredential]
@@ -376,50 +383,54 @@
       reasons:
         CredentialMinted:
           meaning: >-
-            True: Keystone has the credential.
+            True: the application credential exists in Keystone.
         NoRoleOnProject:
           meaning: The user has no role on the project.
           who: tenant
           help: >-
-            Create a KeystoneRoleAssignment for this user and project. If there is one,
-            `c5c3-orders list ksrole {scope}` shows why it is not Ready.
+            Create a KeystoneRoleAssignment for this user and project. If one already exists, `c5c3-orders list ksrole
+            {scope}` shows why it is not Ready.
         RoleNotAllowed:
           meaning: >-
-            The user has a role on the project that the plane no longer allows, and a new credential would get it.
+            The ControlPlane no longer allows one of the user's roles on the project, and a new credential would inherit
+            that role.
           who: tenant
-          help: Delete the KeystoneRoleAssignment that the message names.
+          help: Delete the KeystoneRoleAssignment named in the message.
           in_message: true
         KeystoneNotPublished: &keystone-not-published
-          meaning: The order is on another cluster than Keystone, and the plane has no address for such clusters.
+          meaning: >-
+            The order and Keystone are on different clusters, and the ControlPlane has no public Keystone endpoint.
           who: platform
-          help: Set `spec.services.keystone.publicEndpoint` of the ControlPlane.
+          help: Set `spec.services.keystone.publicEndpoint` on the ControlPlane.
         WaitingForCABundle: &waiting-for-cabundle
-          meaning: The plane names a Secret with a CA certificate, and that Secret or its key is missing.
+          meaning: >-
+            The CA certificate Secret that the ControlPlane refers to does not exist or is missing the required key.
           who: platform
-          help: Create the Secret and key that the message names.
+          help: Create the Secret and key named in the message.
         WaitingForCredential:
           meaning: K-ORC is creating the application credential.
           who: platform
           help: >-
-            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
-            each child. If K-ORC has reported nothing, check that its Deployment runs.
+            This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows K-ORC's message
+            for each child object. If K-ORC has reported nothing, check that its Deployment is running.
         CredentialFailed:
           meaning: >-
-            Keystone refuses the user's login or the next credential, a role or service type in the spec cannot be
-            used, or a replaced credential is not revoked after three minutes.
+            Keystone rejected the user's authentication attempt or the new credential, a role or service type in the
+            spec cannot be used, or a replaced credential could not be revoked within three minutes.
           who: tenant
           help: >-
-            If the message names `spec.roles` or `spec.accessRules`, follow it; the order then continues automatically.
-            If Keystone rejects the user's password, give the KeystoneUser a new one: `c5c3-orders rotate ksuser/NAME
-            {scope}`. If Keystone gives another cause for rejecting the next credential, correct that field, and raise
-            `spec.credentialGeneration`. If the user is disabled, or a revocation is stuck, ask the platform team.
+            If the message mentions `spec.roles` or `spec.accessRules`, follow its instructions; the order then
+            continues automatically. If Keystone rejects the user's password, rotate it: `c5c3-orders rotate ksuser/NAME
+            {scope}`. If Keystone rejects the new credential for another reason, correct the affected field and increase
+            `spec.credentialGeneration`. If the user is disabled or a revocation is stuck, ask the platform team.
         CredentialError: *error
     - conditions: [DeliveryReady]
       reasons:
         WaitingForCredential:
-          meaning: There is no credential to deliver yet.
+          meaning: There is no credential to write to the Secret yet.
           who: platform
-          help: Look up the reason of `CredentialReady`. The Secret is delivered once that condition is True.
+          help: >-
+            Look up the reason of the `CredentialReady` condition. The Secret is written once that condition is True.
 
 # References of KeystoneRoleAssignment and KeystoneApplicationCredential
 - kinds: [KeystoneRoleAssignment, KeystoneApplicationCredential]
@@ -431,20 +442,22 @@
             `spec.userRef` names a KeystoneUser that does not exist in this namespace.
           who: tenant
           help: >-
-            Create that KeystoneUser. If `spec.userRef` is misspelt instead, delete this order and create it again,
-            because the field cannot be edited.
+            Create the missing KeystoneUser. If `spec.userRef` is misspelled, delete and recreate this order instead,
+            because the field is immutable.
         ProjectNotFound:
           meaning: >-
             `spec.projectRef` names a KeystoneProject that does not exist in this namespace.
           who: tenant
           help: >-
-            Create that KeystoneProject. If `spec.projectRef` is misspelt instead, delete this order and create it
-            again, because the field cannot be edited.
+            Create the missing KeystoneProject. If `spec.projectRef` is misspelled, delete and recreate this order
+            instead, because the field is immutable.
         ControlPlaneMismatch: *control-plane-mismatch
         WaitingForUser:
-          meaning: The KeystoneUser that this order refers to is not ready yet, or is getting a new password.
+          meaning: The KeystoneUser that this order refers to is not ready yet, or its password is being rotated.
           who: tenant
-          help: If this lasts, run `c5c3-orders list ksuser {scope}`, and look up the user's reason.
+          help: >-
+            If this persists, run `c5c3-orders list ksuser {scope}`, and look up the reason that the KeystoneUser
+            reports.
         WaitingForProject: *waiting-for-project
 
 # Delivery of KeystoneUser and KeystoneApplicationCredential
@@ -454,36 +467,37 @@
       reasons:
         Delivered: &delivered
           meaning: >-
-            True: the Secret holds the current credential.
+            True: the Secret contains the current credential.
         KeystoneNotPublished: *keystone-not-published
         BackupNotSynced: &backup-not-synced
           meaning: >-
-            The credential is not in OpenBao yet. The Secret keeps the previous one, unless that has leaked or is about
-            to expire.
+            The credential has not been backed up to OpenBao yet. The Secret keeps the previous credential, unless that
+            credential has leaked or is about to expire.
           who: platform
           help: >-
-            Run `c5c3-orders doctor`, which checks the SecretStore and OpenBao, and read the events of the PushSecret
-            that the message names. If they show a 403, run
-            `c5c3-orders openbao setup-policies --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE`.
+            Run `c5c3-orders doctor` to check the SecretStore and OpenBao, and check the events of the PushSecret named
+            in the message. If they show a 403 error, run `c5c3-orders openbao setup-policies --url OPENBAO_URL --ca
+            FILE --cert FILE --key FILE --token-file FILE`.
           see: how-to/openbao.md#2-set-up-openbao
         DeliveryRefused: &delivery-refused
           meaning: >-
-            The order's Secret cannot be written. An existing one is immutable, was not made by this order, or belongs
-            to another order of the same name. Or a name in the login has a carriage return, which a requested
-            `cloud.conf` cannot express.
+            The order's Secret cannot be written because an existing Secret is immutable, was not created by this order,
+            or belongs to another order with the same name. This reason is also reported if the order requests a
+            `cloud.conf` and a name in it contains a carriage return, which that format does not support.
           who: tenant
           help: >-
-            If the Secret belongs to another order, delete this order and create it under another name. Otherwise delete
-            the Secret if nothing needs it, and the order writes its own. For a carriage return, remove `CloudConf` from
-            `spec.secret.formats`.
+            If the Secret belongs to another order, delete this order and recreate it with a different name. Otherwise,
+            delete the Secret if nothing needs it, and the operator creates a new one. If the message reports a carriage
+            return, remove `CloudConf` from `spec.secret.formats`.
           in_message: true
         SecretInUse: &secret-in-use
           meaning: >-
-            The deletion waits, for at most ten minutes, because K-ORC objects still log in with the order's Secret.
+            The deletion is blocked for up to ten minutes because K-ORC objects still authenticate with the order's
+            Secret.
           who: tenant
           help: >-
-            Delete the K-ORC objects whose `cloudCredentialsRef` names the Secret. Do it now, because they cannot remove
-            their resources once the credential is revoked.
+            Delete the K-ORC objects whose `cloudCredentialsRef` refers to the Secret. Do this now, because K-ORC cannot
+            delete their OpenStack resources once the credential is revoked.
           in_message: true
         DeliveryError: *error
 
@@ -492,94 +506,95 @@
     - conditions: [CatalogReady, AccountReady]
       reasons:
         NamespaceNotAllowed:
-          meaning: The plane allows no KeystoneServices from this namespace. The order is frozen.
+          meaning: The ControlPlane does not allow KeystoneServices from this namespace. The order is frozen.
           who: platform
           help: >-
-            A namespace that may order KeystoneServices can get any role, also `admin`. If you trust it that far, run
-            `c5c3-orders plane assign {plane} --allow-services {namespace}`.
+            A namespace that may order KeystoneServices can get any role, including `admin`. If you trust the namespace
+            with that access, run `c5c3-orders plane assign {plane} --allow-services {namespace}`.
           see: security.md#consent-for-services
           frozen: true
     - conditions: [CatalogReady]
       reasons:
         CatalogRegistered: &catalog-registered
           meaning: >-
-            True: service and endpoints are in the catalog.
+            True: the service and its endpoints are registered in the catalog.
         CatalogNotDeclared:
           meaning: >-
             True: the order has no `spec.catalog`.
         ServiceCollision:
           meaning: >-
-            The catalog has a service of this type and name that the order did not create, or an endpoint that collides
-            with an ordered one.
+            The catalog has a service with this type and name that the order did not create, or an endpoint that
+            conflicts with a requested endpoint.
           who: tenant
           help: >-
-            To take the service over, set `spec.catalog.adopt` to true; it is then deleted with the order. Otherwise
-            create the order again with another `spec.catalog.serviceName`. For an endpoint, declare another URL, or ask
-            Keystone's administrator to delete the other one.
+            To adopt the existing service, set `spec.catalog.adopt` to true; deleting the order then deletes the
+            service. Otherwise, recreate the order with a different `spec.catalog.serviceName`. For an endpoint
+            conflict, use a different URL, or ask a Keystone administrator to delete the existing endpoint.
           in_message: true
         WaitingForCatalog: &waiting-for-catalog
           meaning: K-ORC is creating or removing the service or an endpoint.
           who: platform
           help: >-
-            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
-            each child. If K-ORC has reported nothing, check that its Deployment runs.
+            This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows K-ORC's message
+            for each child object. If K-ORC has reported nothing, check that its Deployment is running.
         RegisteredLimitsNotServed:
-          meaning: The order has `spec.catalog.registeredLimits`, and c5c3-orders registers no limits.
+          meaning: The order sets `spec.catalog.registeredLimits`, which c5c3-orders does not support.
           who: tenant
           help: >-
-            Remove the field. If your service enforces limits, have Keystone's administrator register them with
+            Remove the field. If your service enforces limits, ask a Keystone administrator to register them with
             `openstack registered limit create`.
           in_message: true
         CatalogFailed: &catalog-failed
           meaning: >-
-            K-ORC has given up, or the service or an endpoint was deleted, disabled or moved to another region in
-            Keystone.
+            K-ORC reported a terminal error, or the service or an endpoint was deleted, disabled or moved to another
+            region in Keystone.
           who: platform
           help: >-
-            If the message has an `openstack` command, run it as Keystone's administrator. If K-ORC has given up, remove
-            the cause that it quotes. Then run `c5c3-orders resync {order}`. If the reason stays, the tenant removes the
-            endpoint, or a KeystoneService's whole `spec.catalog`, waits until the order is Ready, and restores it. An
-            order without an account can be deleted and created again instead. Removing the catalog or the order deletes
-            the service, also an adopted one.
+            If the message includes an `openstack` command, run it as a Keystone administrator. If K-ORC reported a
+            terminal error, fix its cause. Then run `c5c3-orders resync {order}`. If the problem persists, the tenant
+            must remove the endpoint from the order (or all of `spec.catalog` from a KeystoneService), wait until the
+            order is Ready, and add it back. An order without an account can be deleted and recreated instead. Removing
+            `spec.catalog` or deleting the order deletes the service, even if it was adopted.
         CatalogError: *error
     - conditions: [AccountReady]
       reasons:
         AccountProvisioned:
           meaning: >-
-            True: the roles are bound, and the credential is delivered.
+            True: the roles are assigned, and the Secret contains the credential.
         AccountNotDeclared:
           meaning: >-
             True: the order has no `spec.account`.
         ServiceAccountCollision:
-          meaning: The name of the user or of the project is taken in Keystone, or the plane reserves it.
+          meaning: The user name or project name is already in use in Keystone, or the ControlPlane reserves it.
           who: tenant
           help: >-
-            Delete the order, and create it again with other names. To take over an existing user instead, set
-            `spec.account.adopt` to true. To work in an existing project, create the order with
+            Delete the order, and recreate it with different names. To adopt an existing user instead, set
+            `spec.account.adopt` to true. To use an existing project, create the order with
             `spec.account.project.create` set to false.
           in_message: true
         SecretStoreNotReady:
           <<: *secret-store-not-ready
           help: >-
-            A service's account always needs OpenBao, because its Secret is delivered through it. Create a missing
-            store by `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`, unless the
-            ControlPlane's `spec.secretStoreRef` names another store. If the store is not Ready, check that OpenBao is
-            unsealed. If it stays in deletion, the message has the command that releases it.
+            A KeystoneService account always requires OpenBao, because its Secret is synced from there. Create a missing
+            store by running `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`,
+            unless the ControlPlane's `spec.secretStoreRef` names another store. If the store is not Ready, check that
+            OpenBao is unsealed. If its deletion is stuck, the message includes a command that removes its finalizers.
           see: how-to/openbao.md
         WaitingForServiceAccounts:
           meaning: The project, the user, a role or the Secret is not ready yet.
           who: platform
           help: >-
-            If this lasts, `c5c3-orders explain {order}` shows which child is waiting, and why. If it is a role, check
-            with `openstack role list` that Keystone has it.
+            If this persists, `c5c3-orders explain {order}` shows which child object is waiting, and why. If it is a
+            role, run `openstack role list` to check that the role exists in Keystone.
         ServiceAccountsFailed:
-          meaning: K-ORC has given up, or the user or the project was deleted, disabled or renamed in Keystone.
+          meaning: K-ORC reported a terminal error, or the user or project was deleted, disabled or renamed in Keystone.
           who: platform
           help: >-
-            Undo the change in Keystone that the message names, or remove the cause that K-ORC quotes, and run
-            `c5c3-orders rotate {order}`. If the reason stays, the account has to be replaced: the tenant removes
-            `spec.account` and `spec.secret`, waits for `AccountNotDeclared`, and restores them, or recreates an order
-            that has no catalog. That deletes the user, and also the project if the order created it.
+            Depending on the message, revert the change in Keystone or fix the error that K-ORC reports. Then run
+            `c5c3-orders rotate {order}`. If the problem persists, the tenant must replace the account: remove
+            `spec.account` and `spec.secret`, wait for `AccountNotDeclared`, and add them back. If the order has no
+            catalog entry, delete and recreate the order instead. Either way, this deletes the user, and also the
+            project if the order created it.
         SecretInUse: *secret-in-use
         ServiceAccountError: *error
 
@@ -588,36 +603,37 @@
     - conditions: [DatabaseReady, DeliveryReady]
       reasons:
         DynamicCredentialsUnavailable:
-          meaning: The plane issues no database credentials. The message says why.
+          meaning: The ControlPlane does not provide database credentials. The message explains why.
           who: tenant
           help: >-
-            If the order was Ready before, keep it, and ask your platform team to repair the ControlPlane. Otherwise ask
-            them which ControlPlane offers databases, delete this order, and create it again with that one in
+            If the order was Ready before, keep it, and ask your platform team to repair the ControlPlane. Otherwise,
+            ask them which ControlPlane offers databases, delete this order, and recreate it with that ControlPlane in
             `spec.controlPlaneRef`.
         WaitingForDBCredentials:
-          meaning: OpenBao has not been set up for the plane's MariaDB yet.
+          meaning: OpenBao has not been set up for the ControlPlane's MariaDB yet.
           who: platform
           help: >-
             Run `c5c3-orders openbao setup-database-tenant {plane_namespace} NAME --kubeconfig FILE --url OPENBAO_URL
-            --ca FILE --cert FILE --key FILE --token-file FILE` with the ControlPlane's name, and with any `--address`
-            and `--server-address` that you used before. If the ControlPlane has no condition `DBCredentialsReady` at
-            all, add its namespace to `run --serve`, the chart's `planes.serve`, or `C5C3_SERVE_PLANES`.
+            --ca FILE --cert FILE --key FILE --token-file FILE`, where NAME is the ControlPlane's name. Include any
+            `--address` and `--server-address` options that you used before. If the ControlPlane has no
+            `DBCredentialsReady` condition at all, add its namespace to `run --serve`, the Helm value `planes.serve`, or
+            `C5C3_SERVE_PLANES`.
           see: how-to/databases-and-vhosts.md#2-connect-openbao-to-the-mariadb
           in_message: true
         TargetClusterUnavailable:
           meaning: >-
-            The target cluster on which the plane has its Keystone and MariaDB is not registered, or cannot be used.
+            The target cluster that hosts the ControlPlane's Keystone and MariaDB is not registered or is unavailable.
           who: platform
           help: >-
-            Run `c5c3-orders doctor`, which tries each cluster, and correct that cluster's Secret in the namespace
-            `c5c3-clusters`.
+            Run `c5c3-orders doctor` to test the connection to each cluster, and correct the failing cluster's Secret in
+            the `c5c3-clusters` namespace.
         WaitingForCredentials:
           meaning: >-
             External Secrets has not fetched a database credential from OpenBao yet, or `rotate --now` is revoking the
-            previous ones.
+            previous credentials.
           who: platform
           help: >-
-            If this lasts, read the events of the ExternalSecret that the message names: `kubectl -n {plane_namespace}
+            If this persists, check the events of the ExternalSecret named in the message: `kubectl -n {plane_namespace}
             describe externalsecret NAME`
     - conditions: [DatabaseReady]
       reasons:
@@ -625,65 +641,70 @@
           meaning: >-
             True: the schema exists, and OpenBao issues its credentials.
         ClusterNotReady:
-          meaning: The plane's MariaDB is missing or not Ready.
+          meaning: The ControlPlane's MariaDB is missing or not Ready.
           who: platform
           help: >-
-            Read its conditions and events: `kubectl -n {plane_namespace} describe mariadb`
+            Check the conditions and events of the MariaDB resource: `kubectl -n {plane_namespace} describe mariadb`
         DatabaseNameInvalid:
           meaning: >-
-            The schema's name has other characters than letters, digits and `_`, or more than 64. Each `_` counts twice.
+            The schema name contains characters other than letters, digits and `_`, or is longer than 64 characters.
+            Each `_` counts as two characters.
           who: tenant
-          help: Delete the order, and create it again with a valid `spec.databaseName`.
+          help: Delete the order, and recreate it with a valid `spec.databaseName`.
           in_message: true
         DatabaseNameReserved:
-          meaning: The name is that of one of MariaDB's own schemas.
+          meaning: The name is reserved for a MariaDB system schema.
           who: tenant
-          help: Delete the order, and create it again with another `spec.databaseName`.
+          help: Delete the order, and recreate it with a different `spec.databaseName`.
           in_message: true
         DatabaseCollision:
           meaning: >-
-            The schema exists or is claimed, and is not this order's. The worker's log names its owner. A dropped schema's
-            name stays claimed if a server has not confirmed its deletion.
+            The schema already exists or its name is claimed, and it is not owned by this order. The worker's log shows
+            the owner. The name of a dropped schema stays claimed if a MariaDB server has not confirmed the deletion.
           who: tenant
           help: >-
-            Delete the order, and create it again with another `spec.databaseName`. If the schema is yours, give the
-            message to the platform team: it has the step that hands the schema over.
+            Delete the order, and recreate it with a different `spec.databaseName`. If the schema is yours, send the
+            message to the platform team. It explains how to transfer the schema to this order.
           in_message: true
         WaitingForClientCertificate:
-          meaning: cert-manager has not issued the certificate with which the plane logs in to OpenBao.
+          meaning: cert-manager has not issued the ControlPlane's client certificate for OpenBao yet.
           who: platform
           help: >-
-            Read its conditions and events: `kubectl -n {plane_namespace} describe certificate order-db-openbao-client`
+            Check the conditions and events of the Certificate: `kubectl -n {plane_namespace} describe certificate
+            order-db-openbao-client`
         OpenBaoError:
-          meaning: A request to OpenBao has failed, there or in the MariaDB behind it. The message names the system.
+          meaning: >-
+            A request to OpenBao failed because of an error in either OpenBao or MariaDB. The message shows which one.
           who: platform
           help: >-
-            If the message begins with the MariaDB, check its pods, its Service and any proxy before it. Otherwise
-            `bao status` shows whether OpenBao is sealed or down. If the message names a command of `c5c3-orders
-            openbao`, run that. Then run `c5c3-orders resync {order}`.
+            If the message reports a MariaDB failure, check the MariaDB pods, their Service and any proxy in front of
+            them. Otherwise, run `bao status` to see whether OpenBao is sealed or down. If the message includes a
+            `c5c3-orders openbao` command, run it. Then run `c5c3-orders resync {order}`.
         CredentialRefreshOverdue:
           meaning: >-
-            The database login is older than 26 hours, although it should be replaced daily. It expires at 48 hours.
+            The database credential should be rotated daily, but is more than 26 hours old. It expires 48 hours after it
+            was issued.
           who: platform
           help: >-
-            Check that External Secrets runs, and read the events of the ExternalSecret that the message names. Then run
-            `c5c3-orders refresh {order}`.
+            Check that External Secrets is running, and check the events of the ExternalSecret named in the message.
+            Then run `c5c3-orders refresh {order}`.
         WaitingForDatabase:
           meaning: mariadb-operator has not reported the schema as Ready yet.
           who: platform
           help: >-
-            If this lasts, `c5c3-orders explain {order}` shows the operator's message beside the Database. If it has
-            reported nothing, check that its Deployment runs.
+            If this persists, `c5c3-orders explain {order}` shows mariadb-operator's message for the Database object. If
+            mariadb-operator has reported nothing, check that its Deployment is running.
     - conditions: [DeliveryReady]
       reasons:
         Delivered: *delivered
         DatabaseNotPublished:
           meaning: >-
-            The order is on another cluster than the MariaDB, and the plane has no valid address for such clusters.
+            The order and MariaDB are on different clusters, and the ControlPlane has no valid published database
+            endpoint.
           who: platform
           help: >-
-            Set `spec.infrastructure.publishedDatabaseEndpoint` of the ControlPlane to a `HOST:PORT` that the order's
-            cluster reaches.
+            Set `spec.infrastructure.publishedDatabaseEndpoint` on the ControlPlane to a `HOST:PORT` that is reachable
+            from the order's cluster.
           in_message: true
         WaitingForCABundle: *waiting-for-cabundle
         DeliveryRefused: *delivery-refused
@@ -695,18 +716,20 @@
       reasons:
         CatalogRegistered: *catalog-registered
         CatalogNotAllowed:
-          meaning: The plane does not let this namespace order catalog entries. The order is frozen.
+          meaning: The ControlPlane does not allow catalog entries from this namespace. The order is frozen.
           who: platform
-          help: If it should, run `c5c3-orders plane assign {plane} {place} --catalog-entries`.
+          help: >-
+            If the namespace should be allowed to create catalog entries, run `c5c3-orders plane assign {plane} {place}
+            --catalog-entries`.
           frozen: true
         ServiceCollision:
           meaning: >-
-            The service's name or type is taken or reserved, or the service has an endpoint with that interface and URL
-            that the order did not create.
+            The service name or type is already in use or reserved, or the service has an endpoint with the same
+            interface and URL that the order did not create.
           who: tenant
           help: >-
-            Delete the order, and create it again with another `spec.serviceName` or `spec.serviceType`. For an
-            endpoint, declare another URL.
+            Delete the order, and recreate it with a different `spec.serviceName` or `spec.serviceType`. For an endpoint
+            conflict, use a different URL.
           in_message: true
         WaitingForCatalog: *waiting-for-catalog
         CatalogFailed: *catalog-failed
@@ -717,105 +740,112 @@
     - conditions: [VhostReady, DeliveryReady]
       reasons:
         MessagingNotDeclared:
-          meaning: The plane has no message bus.
+          meaning: The ControlPlane has no message broker configured.
           who: platform
           help: >-
-            Name a RabbitmqCluster in `spec.infrastructure.messaging.clusterRef` of the ControlPlane. A ControlPlane
-            with an external Keystone cannot have that field, so offer vhosts on a second one. The tenant then deletes
-            the order, and creates it again with that ControlPlane.
+            Set `spec.infrastructure.messaging.clusterRef` on the ControlPlane to a RabbitmqCluster. A ControlPlane with
+            an external Keystone cannot have that field, so offer vhosts on a second ControlPlane in that case. The
+            tenant must then delete the order and recreate it with the second ControlPlane.
         MessagingNotManaged:
           meaning: >-
-            The plane uses a broker that is not a RabbitmqCluster, so the worker has no administrator's login for it.
+            The ControlPlane uses a broker that is not a RabbitmqCluster, so the worker has no admin credential for it.
           who: platform
-          help: Create the vhost and its user in that broker by hand, and have the tenant delete the order.
+          help: Create the vhost and its user manually in the broker, and ask the tenant to delete the order.
         MessagingNotSupported:
-          meaning: The broker demands client certificates, takes no password, or has its default user in Vault.
+          meaning: >-
+            The broker requires client certificates, does not accept password authentication, or stores its default user
+            in Vault.
           who: platform
           help: >-
-            Change the setting of the RabbitmqCluster that the message names, so that the broker accepts a password and
-            has its default user in a Secret.
+            Change the RabbitmqCluster setting named in the message, so that the broker accepts passwords and stores its
+            default user in a Secret.
           see: how-to/databases-and-vhosts.md#the-rabbitmqcluster
           in_message: true
         WaitingForMessagingCredentials:
-          meaning: The RabbitmqCluster, the Secret of its default user, or the Secret of its certificate is missing.
+          meaning: The RabbitmqCluster, its default user Secret, or its TLS Secret is missing.
           who: platform
           help: >-
-            Run `kubectl -n {plane_namespace} describe rabbitmqcluster`. Create the object that the message names, or
-            check that RabbitMQ's cluster operator runs.
+            Run `kubectl -n {plane_namespace} describe rabbitmqcluster`. Create the object named in the message, or
+            check that the RabbitMQ Cluster Operator is running.
         WaitingForMessaging:
-          meaning: The broker does not answer, or its certificate cannot be verified.
+          meaning: The broker is unreachable, or its certificate cannot be verified.
           who: platform
           help: >-
-            Check that the broker's pods are ready, and that the chart's `networkPolicy.rabbitMQPorts` has its ports.
-            For a certificate, the message names the Secret that has to hold the CA.
+            Check that the broker's pods are ready, and that the Helm value `networkPolicy.rabbitMQPorts` includes its
+            ports. For a certificate error, the message names the Secret that must contain the CA certificate.
     - conditions: [VhostReady]
       reasons:
         VhostProvisioned:
           meaning: >-
-            True: the user opens the vhost.
+            True: the RabbitMQ user can connect to the vhost.
         SecretStoreNotReady: *secret-store-not-ready
         TopologyOperatorNotInstalled:
-          meaning: The management cluster lacks the CRDs of RabbitMQ's topology operator.
+          meaning: The CRDs of the RabbitMQ Messaging Topology Operator are not installed on the management cluster.
           who: platform
           help: Install the RabbitMQ Messaging Topology Operator, 1.20 or newer.
           in_message: true
         VhostCollision:
-          meaning: The broker has a vhost of this name that no order has made.
+          meaning: The broker already has a vhost with this name that was not created by an order.
           who: tenant
           help: >-
-            Delete the order, and create it under another name. If the vhost is yours, give the message to the broker's
-            administrator: it has the `rabbitmqctl` command that hands the vhost over.
+            Delete the order, and recreate it with a different name. If the vhost is yours, send the message to the
+            RabbitMQ administrator. It includes the `rabbitmqctl` command that transfers the vhost to this order.
           in_message: true
         WaitingForVhost:
           meaning: The topology operator is creating the vhost.
           who: platform
           help: >-
-            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
-            message beside each child. If it has reported nothing, check that its Deployment runs. Restart it if the
-            broker has lost a node, because it may still wait for that node's answer.
+            This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows the topology
+            operator's message for each child object. If there is no message, check that the topology operator's
+            Deployment is running. If the broker has lost a node, restart the topology operator, because it may still be
+            waiting for that node to respond.
         WaitingForUser:
-          meaning: The topology operator is creating the user.
+          meaning: The topology operator is creating the RabbitMQ user.
           who: platform
           help: >-
-            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
-            message beside each child. If it has reported nothing, check that its Deployment runs. Restart it if the
-            broker has lost a node, because it may still wait for that node's answer.
+            This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows the topology
+            operator's message for each child object. If there is no message, check that the topology operator's
+            Deployment is running. If the broker has lost a node, restart the topology operator, because it may still be
+            waiting for that node to respond.
         LoginRefused:
           meaning: >-
-            The broker refuses the user, or its permission was narrowed. The order has asked the topology operator to
-            restore both.
+            The broker rejected the RabbitMQ user, or the user's permissions were reduced. c5c3-orders has asked the
+            topology operator to restore the user and its permissions.
           who: platform
           help: >-
-            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
-            message beside each child. If it has reported nothing, check that its Deployment runs. Restart it if the
-            broker has lost a node, because it may still wait for that node's answer.
+            This normally resolves within seconds. If it persists, `c5c3-orders explain {order}` shows the topology
+            operator's message for each child object. If there is no message, check that the topology operator's
+            Deployment is running. If the broker has lost a node, restart the topology operator, because it may still be
+            waiting for that node to respond.
         VhostFailed:
-          meaning: The broker has refused a request of the topology operator.
+          meaning: The broker rejected a request from the topology operator.
           who: platform
           help: >-
-            The message quotes the broker's answer, and the broker's log has the details. Remove that cause, such as a
+            The message includes the broker's response, and the broker's log has the details. Fix the cause, such as a
             limit on the number of vhosts, and run `c5c3-orders resync {order}`.
         VhostError: *error
     - conditions: [DeliveryReady]
       reasons:
         Delivered: *delivered
         WaitingForPassword:
-          meaning: There is no user to deliver yet.
+          meaning: There is no RabbitMQ credential to write to the Secret yet.
           who: platform
-          help: Look up the reason of `VhostReady`. The Secret is delivered once that condition is True.
+          help: Look up the reason of the `VhostReady` condition. The Secret is written once that condition is True.
         MessagingCertificateMismatch:
           meaning: >-
-            The broker's certificate is not valid for the host that would be delivered, so clients would refuse it.
+            The broker's certificate is not valid for the hostname that would be written to the Secret, so clients would
+            reject the certificate.
           who: platform
-          help: Issue the certificate again with the host that the message names among its DNS names.
+          help: Reissue the certificate, and include the hostname from the message in its DNS names.
           in_message: true
         MessagingNotPublished:
           meaning: >-
-            The order is on another cluster than the broker, and the plane has no valid address for such clusters.
+            The order and the broker are on different clusters, and the ControlPlane has no valid published messaging
+            endpoint.
           who: platform
           help: >-
-            Set `spec.infrastructure.publishedMessagingEndpoint` of the ControlPlane to a `HOST:PORT` that the order's
-            cluster reaches.
+            Set `spec.infrastructure.publishedMessagingEndpoint` on the ControlPlane to a `HOST:PORT` that is reachable
+            from the order's cluster.
           in_message: true
         BackupNotSynced: *backup-not-synced
         DeliveryRefused: *delivery-refused
@@ -830,7 +860,7 @@
             True: the credential has been replaced.
         NoRotationNeeded:
           meaning: >-
-            True: `reMint` is not set, or has been carried out.
+            True: `reMint` is not set, or the requested rotation is already complete.
         BootstrapComplete:
           meaning: >-
             True: the credential exists.
@@ -838,47 +868,52 @@
           meaning: The new credential is not in use yet.
           who: platform
           help: >-
-            If this lasts, run `c5c3-orders explain` for the KeystoneService. The admin's application credential is
-            replaced by CobaltCore, so for that target check that CobaltCore runs.
+            If this persists, run `c5c3-orders explain` for the KeystoneService. If the target is the admin application
+            credential, check that CobaltCore is running, because CobaltCore rotates that credential.
         WaitingForBootstrap:
           meaning: The credential does not exist yet.
           who: platform
           help: >-
-            If this lasts, run `c5c3-orders explain` for the KeystoneService or the ControlPlane whose credential is
-            meant.
+            If this persists, run `c5c3-orders explain` for the KeystoneService or ControlPlane that the credential
+            belongs to.
         UnsupportedTarget:
           meaning: >-
             `spec.target` has an unknown value.
           who: tenant
-          help: Set it to one of the values that `kubectl explain credentialrotation.spec.target` lists.
+          help: Set `spec.target` to one of the values listed by `kubectl explain credentialrotation.spec.target`.
         NoControlPlane:
-          meaning: The rotation is for the admin's credential, and its namespace has no ControlPlane.
+          meaning: The CredentialRotation targets the admin credential, but its namespace has no ControlPlane.
           who: tenant
-          help: Delete the rotation, and create it in the plane's namespace.
+          help: Delete the CredentialRotation, and recreate it in the ControlPlane's namespace.
           in_message: true
         AmbiguousControlPlane:
-          meaning: The namespace has several ControlPlanes, so it is unknown which one is meant.
+          meaning: >-
+            The namespace has more than one ControlPlane, so the operator cannot determine which credential to rotate.
           who: platform
           help: >-
-            Delete the rotation, and rotate the credential with CobaltCore. Do not move a ControlPlane that has orders,
-            because they cannot follow it.
+            Delete the CredentialRotation, and rotate the credential with CobaltCore. Do not move a ControlPlane that
+            has orders to another namespace, because their references to it are immutable.
         ControlPlaneListError:
           meaning: The worker could not list the ControlPlanes.
           who: platform
           help: >-
-            It probably lacks an RBAC rule, which `c5c3-orders doctor` names. Add `rbac.create: true` to your values and
-            upgrade the chart. Without Helm, repeat `c5c3-orders install` with the options that you installed with.
+            The worker is probably missing an RBAC rule. Run `c5c3-orders doctor` to identify it. Add `rbac.create:
+            true` to your Helm values and upgrade the chart. Without Helm, rerun `c5c3-orders install` with your
+            original options.
         WaitingForApplicationCredential:
-          meaning: The plane has no usable admin application credential.
+          meaning: The ControlPlane has no usable admin application credential.
           who: platform
           help: >-
-            Run `c5c3-orders explain` for the ControlPlane. If c5c3-orders manages it, it never has such a credential:
-            delete the rotation, and use `c5c3-orders plane update` with `--credential`.
+            Run `c5c3-orders explain` for the ControlPlane. A ControlPlane managed by c5c3-orders never has an admin
+            application credential that can be rotated this way. In that case, delete the CredentialRotation, and use
+            `c5c3-orders plane update` with `--credential`.
         MissingKeystoneService:
           meaning: >-
             `spec.keystoneService` is missing.
           who: tenant
-          help: Delete the rotation, and create it again with the name of a KeystoneService in that field.
+          help: >-
+            Delete the CredentialRotation, and recreate it with `spec.keystoneService` set to the name of a
+            KeystoneService.
           in_message: true
         KeystoneServiceNotFound:
           meaning: The KeystoneService does not exist in this namespace.
@@ -888,111 +923,119 @@
         NoAccountDeclared:
           meaning: The KeystoneService has no `spec.account`, so there is no password to rotate.
           who: tenant
-          help: Delete the rotation, or add `spec.account` to the KeystoneService.
+          help: Delete the CredentialRotation, or add `spec.account` to the KeystoneService.
         ControlPlaneNotFound:
           meaning: The KeystoneService's ControlPlane does not exist.
           who: tenant
           help: >-
-            Look up the same reason on the KeystoneService. The rotation continues once its ControlPlane exists.
+            Follow the advice for the KeystoneService, which reports the same reason. The rotation continues once the
+            ControlPlane exists.
         NamespaceNotAllowed:
-          meaning: The plane allows no KeystoneServices from this namespace.
+          meaning: The ControlPlane does not allow KeystoneServices from this namespace.
           who: platform
           help: >-
-            Look up the same reason on the KeystoneService. The rotation goes on once the plane allows the namespace.
+            Follow the advice for the KeystoneService, which reports the same reason. The rotation continues once the
+            ControlPlane allows the namespace.
         ForeignServiceAccount:
-          meaning: The K-ORC User with the account's name was not made by this KeystoneService.
+          meaning: The K-ORC User with the account's name is not owned by this KeystoneService.
           who: platform
-          help: Run `c5c3-orders explain` for the KeystoneService, and look up the reason of its `AccountReady`.
+          help: >-
+            Run `c5c3-orders explain` for the KeystoneService, and look up the reason of its `AccountReady` condition.
         WaitingForServiceAccount:
           meaning: The account has no credential yet.
           who: platform
           help: >-
-            If this lasts, run `c5c3-orders explain` for the KeystoneService, and look up the reason of its
-            `AccountReady`.
+            If this persists, run `c5c3-orders explain` for the KeystoneService, and look up the reason of its
+            `AccountReady` condition.
         WaitingForAdminCredential: *waiting-for-admin-credential
         RotationError:
-          meaning: A request to Kubernetes has failed.
+          meaning: A Kubernetes API request failed.
           who: platform
-          help: Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. The request is retried by itself.
+          help: Run `c5c3-orders doctor` to check for a missing RBAC rule or CRD. The request is retried automatically.
 
 - kinds: [ControlPlane]
   tables:
     - conditions: [Ready]
       reasons:
         NotReported:
-          meaning: Nothing has reported on this ControlPlane yet, so its condition is Unknown.
+          meaning: No controller has reported a status for this ControlPlane yet, so its condition is Unknown.
           who: platform
           help: >-
-            If this lasts, serve its namespace: `run --serve`, the chart's `planes.serve`, or `C5C3_SERVE_PLANES`.
+            If this persists, add the ControlPlane's namespace to `run --serve`, the Helm value `planes.serve`, or
+            `C5C3_SERVE_PLANES`.
     - conditions: [AdminCredentialReady]
       reasons:
         AdminCredentialReady:
           meaning: >-
-            True: K-ORC logs in as an administrator.
+            True: K-ORC can authenticate as an administrator.
         WaitingForCloudsYaml:
-          meaning: The Secret with the admin's password or with the CA is missing, or lacks its key.
+          meaning: >-
+            The Secret with the admin credential or the CA certificate does not exist or is missing the required key.
           who: platform
           help: >-
-            For the credential, run `c5c3-orders plane update {plane} --credential`, which reads it from your
-            `clouds.yaml` or `OS_*` variables. For the CA, run `c5c3-orders plane update {plane} --cacert FILE`.
+            If the admin credential is missing, run `c5c3-orders plane update {plane} --credential`, which reads it from
+            your `clouds.yaml` or `OS_*` variables. If the CA certificate is missing, run `c5c3-orders plane update
+            {plane} --cacert FILE`.
         CloudsYamlError:
           meaning: >-
-            A Secret with the admin's login was not made for this plane, is being deleted, or disagrees with the plane's
-            spec.
+            An admin credential Secret was not created for this ControlPlane, is being deleted, or does not match the
+            ControlPlane's spec.
           who: platform
           help: >-
-            Correct the field that the message names, or run its command. `c5c3-orders plane update {plane}
-            --credential` writes your own credential with the ControlPlane's URL, region and interface.
+            Correct the field or run the command given in the message. `c5c3-orders plane update {plane} --credential`
+            stores your own credential as the admin credential, with the ControlPlane's URL, region and interface.
         WaitingForKORC:
-          meaning: K-ORC has not tried the login yet, or Keystone lacks the plane's domain.
+          meaning: >-
+            K-ORC has not tested the admin credential yet, or the ControlPlane's domain does not exist in Keystone.
           who: platform
           help: >-
-            If this lasts, check that K-ORC's Deployment runs, and compare `spec.korc.adminCredential.domainName` with
-            the output of `openstack domain list`.
+            If this persists, check that K-ORC's Deployment is running, and compare
+            `spec.korc.adminCredential.domainName` with the output of `openstack domain list`.
         AuthenticationFailed:
           meaning: >-
-            Keystone refuses the admin's login. An application credential is tried again. A password is not, because
-            that could lock the admin out.
+            Keystone rejected the admin credential. An application credential is retried automatically. A password is
+            not, because repeated failures could lock the admin account.
           who: platform
           help: >-
             If the credential has changed, run `c5c3-orders plane update {plane} --credential`, which reads the new one
-            from your `clouds.yaml` or `OS_*` variables. If the Secret is right and Keystone accepts it again, run
-            `c5c3-orders resync {order}`. If Keystone has disabled the user as inactive, give it the option
-            `ignore_user_inactivity` and enable it.
+            from your `clouds.yaml` or `OS_*` variables. If the Secret is correct and Keystone accepts the credential
+            again, run `c5c3-orders resync {order}`. If Keystone disabled the user for inactivity, set the user option
+            `ignore_user_inactivity` and re-enable the user.
           see: how-to/planes.md#change-the-admin-credential
         CredentialDrift:
-          meaning: Keystone accepts the login, but it lacks the role `admin`.
+          meaning: Keystone accepts the admin credential, but the credential does not have the `admin` role.
           who: platform
           help: >-
-            Give the user the role `admin` on its project. An application credential keeps the roles that it was created
-            with, so create a new one, add it to your `clouds.yaml`, and run `c5c3-orders plane update {plane}
+            Grant the user the `admin` role on its project. If you use an application credential, its roles cannot be
+            changed, so create a new one, add it to your `clouds.yaml`, and run `c5c3-orders plane update {plane}
             --credential --os-cloud NAME`.
         EndpointUnreachable:
-          meaning: K-ORC has had no usable answer from Keystone for a minute. It is tried again.
+          meaning: >-
+            K-ORC has not received a valid response from Keystone for a minute. The check is retried automatically.
           who: platform
           help: >-
-            Check `spec.services.keystone.external.authURL`, and that K-ORC's pod can resolve and reach it. If Keystone
-            has moved, run `c5c3-orders plane update {plane} --auth-url URL`. If the message has a 404, check the
-            gateway in front of Keystone, and whether the admin's application credential was deleted.
+            Check that `spec.services.keystone.external.authURL` is correct, and that K-ORC's pod can resolve and reach
+            it. If Keystone has moved, run `c5c3-orders plane update {plane} --auth-url URL`. If the message shows a 404
+            error, check the gateway in front of Keystone, and whether the admin application credential was deleted.
         TLSVerificationFailed:
           meaning: K-ORC does not trust Keystone's certificate.
           who: platform
           help: >-
-            Run `c5c3-orders plane update {plane} --cacert FILE` with all CA certificates that Keystone needs, and then
-            restart K-ORC, which caches the previous ones.
+            Run `c5c3-orders plane update {plane} --cacert FILE` with all CA certificates needed to verify Keystone.
+            Then restart K-ORC, because it caches the previous certificates.
         CatalogEndpointMismatch: &catalog-endpoint-mismatch
-          meaning: Keystone's catalog has no identity endpoint with the plane's interface in the plane's region.
+          meaning: Keystone's catalog has no identity endpoint that matches the ControlPlane's interface and region.
           who: platform
           help: >-
             Compare `spec.services.keystone.external.endpointType` and `spec.region` of the ControlPlane with the output
             of `openstack endpoint list --service identity`. Correct the interface, or add the endpoint to the catalog.
         DomainMismatch:
           meaning: >-
-            `spec.korc.adminCredential.domainName` was changed, and the orders' resources are in the former domain.
+            `spec.korc.adminCredential.domainName` was changed, but the orders' resources are in the previous domain.
           who: platform
           help: >-
-            Change the field back. A move to another domain requires deleting all orders of the ControlPlane, with their
-            users and projects, and then the object that the message names.
+            Revert the field. To move to another domain, you must delete all orders that use the ControlPlane, including
+            their users and projects, and then delete the object named in the message.
           in_message: true
         KeystoneMismatch:
           meaning: The ControlPlane points to a different Keystone than the one that has the orders' resources.
@@ -1004,66 +1047,68 @@
           see: how-to/planes.md#move-a-controlplane-to-another-keystone
           in_message: true
         DuplicateControlPlane:
-          meaning: The namespace has an older plane with a Keystone, and only one such plane in a namespace is served.
+          meaning: The namespace already has an older ControlPlane with a Keystone. Only one is supported per namespace.
           who: platform
-          help: Create this plane in a namespace of its own, and delete it here.
+          help: Create this ControlPlane in a separate namespace, and delete it from this one.
           in_message: true
         ReferenceOperatorRunning:
-          meaning: CobaltCore is running, and it serves all planes.
+          meaning: CobaltCore is running and manages all ControlPlanes.
           who: platform
           help: >-
-            To leave the ControlPlanes to CobaltCore, remove `run --serve`, the chart's `planes.serve`, or
-            `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration, because stopping it also stops its
-            ControlPlanes from being reconciled.
+            To let CobaltCore manage the ControlPlanes, remove `run --serve`, the Helm value `planes.serve`, or
+            `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration guide, because stopping CobaltCore also
+            stops the reconciliation of its ControlPlanes.
           see: how-to/migration.md
           in_message: true
     - conditions: [DBCredentialsReady]
       reasons:
         DatabaseOnboarded:
           meaning: >-
-            True: OpenBao has reached the MariaDB. Later faults are reported by the orders.
+            True: OpenBao has connected to MariaDB. Any later failures are reported on the orders.
         NoDatabaseCredentials:
           meaning: >-
-            True: the plane has no database for orders, so there is nothing to onboard.
+            True: the ControlPlane does not offer databases, so no database setup is needed.
         MariaDBNotFound:
-          meaning: The plane's namespace has no MariaDB with the name that the plane has.
+          meaning: The MariaDB resource that the ControlPlane refers to does not exist in the ControlPlane's namespace.
           who: platform
-          help: Create the MariaDB, or correct `spec.infrastructure.database.clusterRef`.
+          help: Create the MariaDB resource, or correct `spec.infrastructure.database.clusterRef`.
         WaitingForSecretStore:
-          meaning: The SecretStore that has OpenBao's address is missing.
+          meaning: The SecretStore that provides OpenBao's address is missing.
           who: platform
           help: >-
-            Set the chart's `planes.openBaoURL` or `C5C3_PLANES_OPENBAO_URL`, or run
-            `c5c3-orders openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`. If
-            `spec.secretStoreRef` names another store, create that one instead.
+            Set the Helm value `planes.openBaoURL` or the variable `C5C3_PLANES_OPENBAO_URL`, or run `c5c3-orders
+            openbao setup-eso-tenant {namespace} --url OPENBAO_URL --kubeconfig FILE`. If `spec.secretStoreRef` names
+            another store, create that one instead.
         WaitingForClientCertificate:
-          meaning: cert-manager has not issued the certificate for OpenBao.
+          meaning: cert-manager has not issued the client certificate for OpenBao yet.
           who: platform
           help: Check that the ClusterIssuer `openbao-ca-issuer` exists and is Ready.
         WaitingForOnboarding:
-          meaning: OpenBao does not answer, or has not been set up to reach the MariaDB.
+          meaning: OpenBao is unavailable, or has not been set up to connect to MariaDB.
           who: platform
           help: >-
             Check that OpenBao is unsealed. If it is, run `c5c3-orders openbao setup-database-tenant {namespace} NAME
-            --kubeconfig FILE --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE` with the
-            ControlPlane's name, and with any `--address` and `--server-address` that you used before. Then run
+            --kubeconfig FILE --url OPENBAO_URL --ca FILE --cert FILE --key FILE --token-file FILE`, where NAME is the
+            ControlPlane's name. Include any `--address` and `--server-address` options that you used before. Then run
             `c5c3-orders resync {order}`.
           see: how-to/databases-and-vhosts.md#2-connect-openbao-to-the-mariadb
         DatabaseCheckError:
-          meaning: The plane's name is too long for a label.
-          who: platform
-          help: Create the plane under a name of at most 63 characters.
-        DuplicateControlPlane:
-          meaning: An older plane of the namespace has a database.
-          who: platform
-          help: Move this plane and its MariaDB to a namespace of their own.
-        ReferenceOperatorRunning:
-          meaning: CobaltCore is running, and it serves all planes.
+          meaning: The ControlPlane's name is too long for a label value, or the database check failed with an error.
           who: platform
           help: >-
-            To leave the ControlPlanes to CobaltCore, remove `run --serve`, the chart's `planes.serve`, or
-            `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration, because stopping it also stops its
-            ControlPlanes from being reconciled.
+            If the name is too long, create the ControlPlane with a name of at most 63 characters. Otherwise, see the
+            error in the message.
+        DuplicateControlPlane:
+          meaning: The namespace already has an older ControlPlane with a database.
+          who: platform
+          help: Move this ControlPlane and its MariaDB to a separate namespace.
+        ReferenceOperatorRunning:
+          meaning: CobaltCore is running and manages all ControlPlanes.
+          who: platform
+          help: >-
+            To let CobaltCore manage the ControlPlanes, remove `run --serve`, the Helm value `planes.serve`, or
+            `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration guide, because stopping CobaltCore also
+            stops the reconciliation of its ControlPlanes.
           see: how-to/migration.md
 
 # On an External plane
@@ -1071,27 +1116,27 @@
     - conditions: [ProjectReady, UserReady, AssignmentReady, CredentialReady, CatalogReady, AccountReady]
       reasons:
         AuthenticationFailed:
-          meaning: Keystone has refused the plane's admin login.
+          meaning: Keystone rejected the ControlPlane's admin credential.
           who: platform
           help: >-
             Run `c5c3-orders plane update {plane} --credential`, which reads a working admin credential from your
             `clouds.yaml` or `OS_*` variables, and changes nothing else.
         CredentialDrift:
-          meaning: The plane's application credential lacks a permission that the request needs.
+          meaning: The ControlPlane's admin application credential lacks a permission that the request requires.
           who: platform
           help: >-
             Create a new application credential with the role `admin` and without access rules, add it to your
             `clouds.yaml`, and run `c5c3-orders plane update {plane} --credential --os-cloud NAME`.
         EndpointUnreachable:
-          meaning: Nothing answers at Keystone's URL.
+          meaning: Keystone is unreachable at the configured URL.
           who: platform
           help: >-
-            Check `spec.services.keystone.external.authURL` of the ControlPlane, and that K-ORC's pod can resolve and
-            reach it.
+            Check that the ControlPlane's `spec.services.keystone.external.authURL` is correct, and that K-ORC's pod can
+            resolve and reach it.
         TLSVerificationFailed:
           meaning: K-ORC does not trust Keystone's certificate.
           who: platform
           help: >-
-            Run `c5c3-orders plane update {plane} --cacert FILE` with all CA certificates that Keystone needs, and then
-            restart K-ORC, which caches the previous ones.
+            Run `c5c3-orders plane update {plane} --cacert FILE` with all CA certificates needed to verify Keystone.
+            Then restart K-ORC, because it caches the previous certificates.
         CatalogEndpointMismatch: *catalog-endpoint-mismatch

@@ -68,7 +68,7 @@ _CREDENTIAL_FIELDS = {
     "next_rotation": ("nextRotation", "nextPasswordRotation"),
 }
 ORDER_PART = "the order"
-_PLANE_PART = "the plane"
+_PLANE_PART = "the ControlPlane"
 _NAMED_SECONDS = 10.0
 _UNNAMED_SECONDS = 2.0
 """The time for reading the run, if the user has or has not named Temporal's address."""
@@ -237,8 +237,8 @@ async def _run(reach: Reach, ref: OrderRef, order: Order | None, gaps: Gaps) -> 
             run = await runs.run_of(await reach.temporal(), ref.workflow_id)
     except Exception as error:
         if is_named:
-            why = f"Temporal at {address} does not answer in time" if isinstance(error, TimeoutError) else cause(error)
-            gaps.notes.append(f"the steps are not shown: {why}")
+            why = f"Temporal at {address} did not respond in time" if isinstance(error, TimeoutError) else cause(error)
+            gaps.notes.append(f"workflow steps are not shown: {why}")
         return None, False
     if run is None:
         return None, is_named
@@ -248,6 +248,9 @@ async def _run(reach: Reach, ref: OrderRef, order: Order | None, gaps: Gaps) -> 
         return None, False  # a server at the default address may be anybody's
     serves_another = not is_proven and order is not None and bool(run.order_uids)
     if serves_another and run.status == "Running":
-        gaps.notes.append(f"the steps are not shown: the run in Temporal at {address} is another order's of this name")
+        gaps.notes.append(
+            f"workflow steps are not shown: the workflow in Temporal at {address} belongs to a different order"
+            " with the same name"
+        )
         return None, False
     return run.model_copy(update={"link": reach.link(ref.workflow_id, run.run_id)}), run.status != "Running"

@@ -28,15 +28,19 @@ _FIRST_STEPS = ("admit", "examine")
 POLL = "settle"
 """The activity type of the poll of an order that waits."""
 _RUNS_BACK = 3
-_STATES = {"present": "gates passed", "deleting": "the order is being deleted", "gone": "the order is gone"}
+_STATES = {
+    "present": "preconditions met",
+    "deleting": "the order is being deleted",
+    "gone": "the order no longer exists",
+}
 RESTART = (
-    "The watcher starts a new run within seconds, also after a cancellation or termination. If it does not, see"
-    " `c5c3-orders doctor`. To stop an order, use `c5c3-orders pause`."
+    "The watcher starts a new workflow within seconds, even after a cancellation or termination. If it does not, run"
+    " `c5c3-orders doctor`. To suspend reconciliation, use `c5c3-orders pause`."
 )
 """The remedy for an order without an open run."""
 UNSTICK = (
-    "The watcher restarts a stuck run within five minutes. If it does not, `c5c3-orders doctor` prints the command that"
-    " terminates the run."
+    "The watcher restarts a stuck workflow within five minutes. If it does not, `c5c3-orders doctor` prints a command"
+    " to terminate the workflow."
 )
 """The remedy for a run whose workflow task fails."""
 
@@ -181,12 +185,12 @@ def _cause(event: HistoryEvent) -> list[str]:
     """Describes a start, a signal or an update, such as `resync from c5c3-orders`. Empty for other events."""
     if event.HasField("workflow_execution_signaled_event_attributes"):
         signal = event.workflow_execution_signaled_event_attributes
-        return [f"{signal.signal_name} from {signal.identity.partition('@')[0] or 'somebody'}"]
+        return [f"{signal.signal_name} from {signal.identity.partition('@')[0] or 'an unknown client'}"]
     if event.HasField("workflow_execution_update_accepted_event_attributes"):
         request = event.workflow_execution_update_accepted_event_attributes.accepted_request
-        return [f"{request.input.name} from {request.meta.identity.partition('@')[0] or 'somebody'}"]
+        return [f"{request.input.name} from {request.meta.identity.partition('@')[0] or 'an unknown client'}"]
     if event.HasField("workflow_execution_started_event_attributes"):
-        return ["the run's start"]
+        return ["workflow start"]
     return []
 
 
@@ -213,22 +217,22 @@ async def _step(client: Client, scheduled: HistoryEvent, end: HistoryEvent | Non
         outcome = await _failure(client, end.activity_task_failed_event_attributes.failure)
     elif end.HasField("activity_task_timed_out_event_attributes"):
         failed = True
-        outcome = "no answer in time"
+        outcome = "timed out"
     elif end.HasField("activity_task_canceled_event_attributes"):
-        outcome = "ended by a signal"
+        outcome = "canceled by a signal"
     return step.model_copy(update={"seconds": seconds, "failed": failed, "outcome": outcome})
 
 
 def _outcome(name: str, result: Any) -> str:
     """Summarizes a step's result: its conditions, the remaining children, or "done"."""
     if name == POLL:
-        return "a change was found"
+        return "change detected"
     if name == "report":
-        return "status written" if result else "the order changed meanwhile"
+        return "status written" if result else "status not written because the order changed"
     if not isinstance(result, dict):
         return "done"
     parts = [f"{verdict['type']} {verdict['status']} {verdict['reason']}" for verdict in _verdicts(result)]
-    parts += [f"left: {remainder}" for remainder in result.get("left") or ()]
+    parts += [f"remaining: {remainder}" for remainder in result.get("left") or ()]
     if result.get("trouble"):
         parts.append(str(result["trouble"]))
     return "; ".join(parts) or _STATES.get(str(result.get("state")), "done")
