@@ -116,7 +116,7 @@ def _ordered_roles(
             continue  # the missing user or project is the finding
         if state.is_gone(grant.actor, grant.actor_id) or state.is_gone("role", grant.role_id):
             text = f"{_actor(grant, state)} or {_role_and_place(grant, state)} is not in Keystone"
-            remedy = f"c5c3-orders resync {owned.ref.workflow_id} names which of them, and the next steps."
+            remedy = f"To see which one is missing and what to do: c5c3-orders resync {owned.ref.workflow_id}"
         else:
             text = f"{_actor(grant, state)} lacks {_role_and_place(grant, state)}"
             remedy = _command("add", grant)
@@ -138,8 +138,8 @@ def _ordered_credentials(
         named = f"application credential {child.metadata.name!r} ({child.status.id})"
         if lockout := inventory.lockout_of(owned.order):
             if exists and not lockout.undo:
-                remedy = f"Its deletion has not ended: c5c3-orders explain {owned.ref.workflow_id}"
-                yield not_revoked(owned, f"{named} is in Keystone", remedy)
+                remedy = f"Its deletion has not finished: c5c3-orders explain {owned.ref.workflow_id}"
+                yield not_revoked(owned, f"{named} still exists in Keystone", remedy)
             continue
         live = live_credential_id(owned.order.status)
         if not exists and child.status.id == live:  # an earlier generation is not needed any more
@@ -178,7 +178,7 @@ def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Gra
 
 def _inherited(owned: Owned, grant: Grant, state: KeystoneState) -> AuditFinding:
     text = (
-        f"{_actor(grant, state)} has {_role_and_place(grant, state)} as an inherited grant. K-ORC takes it for the"
+        f"{_actor(grant, state)} has {_role_and_place(grant, state)} as an inherited grant. K-ORC mistakes it for the"
         " ordered role, and can neither grant nor revoke that role"
     )
     remedy = f"Revoke the inherited grant, which also removes the role on all subprojects: {_command('remove', grant)}"
@@ -225,7 +225,7 @@ def _unordered_logins(
             trustee = row["trustee_user_id"]
             if trustee not in state.trustees:
                 text = (
-                    f"{named} has given the trust {row['id']} to user {state.name('user', trustee)!r}. Do not delete"
+                    f"{named} has granted the trust {row['id']} to user {state.name('user', trustee)!r}. Do not delete"
                     " the trust of a Heat stack or a Magnum cluster, which breaks without it: run the audit with"
                     f" --accept-trustee {trustee} instead"
                 )

@@ -83,7 +83,7 @@ async def audited(
     except NotDone:
         raise
     except Exception as error:
-        return Audited(clean=False, complete=False, orders=0, errors=(f"nothing was compared: {cause(error)}",))
+        return Audited(clean=False, complete=False, orders=0, errors=(f"nothing was audited: {cause(error)}",))
 
     findings = {finding for result in results.values() for finding in result.findings}
     errors = [failure.sentence for failure in inventory.unread]
@@ -181,10 +181,10 @@ class _Audit:
     async def _in_openbao(self, planes: list[ControlPlane], inventory: Inventory) -> Compared:
         bao = openbao.client()
         if bao is None:
-            return Compared(skipped=["OpenBao was not compared: set BAO_ADDR and BAO_TOKEN"])
+            return Compared(skipped=["OpenBao was not audited: set BAO_ADDR and BAO_TOKEN"])
         if inventory.unread:
             # The role and the backup of an order that was not listed would look left over.
-            return Compared(errors=["OpenBao was not compared, because some orders could not be read"])
+            return Compared(errors=["OpenBao was not audited, because some orders could not be read"])
         return await openbao.compared(bao, self.clusters.management, planes, inventory, self.registry)
 
     async def _connections(self, planes: list[ControlPlane]) -> Compared:
@@ -200,7 +200,9 @@ class _Audit:
         wanted = compare.wanted(plane, inventory, suspects, self.accepted)
         if self.cloud is None and gates.admin_credential(plane):
             if any(wanted.ids.values()):
-                raise NotDone("Keystone was not read, because the plane's login does not work: log in with --os-cloud")
+                raise NotDone(
+                    "Keystone was not audited, because the admin credential is not ready: pass one with --os-cloud"
+                )
             return Compared()  # a plane that is not ready and has no resources may have no Keystone at all
         management = self.clusters.management
         record = await stored.record_of(management, plane)
@@ -237,9 +239,9 @@ def _selected(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> l
     selected = [plane for plane in planes if wanted in (None, plane.key, plane.metadata.name)]
     known = ", ".join(plane.key for plane in planes) or "none"
     if wanted and not selected:
-        raise NotDone(f"there is no ControlPlane {wanted}; these exist: {known}")
+        raise NotDone(f"there is no ControlPlane {wanted}. Available: {known}")
     if one and len(selected) > 1:
-        raise NotDone(f"--os-cloud is the login for one plane: add --plane with one of {known}", 2)
+        raise NotDone(f"--os-cloud applies to a single ControlPlane: add --plane with one of {known}", 2)
     return selected
 
 
@@ -258,7 +260,7 @@ def _childless(inventory: Inventory, planes: list[ControlPlane], registry: Regis
             yield AuditFinding(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
-                text="the order is Ready, and has no K-ORC object",
+                text="the order is Ready, but has no K-ORC object",
                 remedy=f"c5c3-orders doctor, and then c5c3-orders resync {order.ref.workflow_id}",
             )
 

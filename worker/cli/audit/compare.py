@@ -36,10 +36,11 @@ _NOUN_OF = {
 _KEYSTONE_FIELDS = {"serviceID": "service_id"}
 """The fields that Keystone names differently from K-ORC."""
 
-_ORDER_AGAIN = "Delete the order and create it again, and likewise the orders that refer to it."
+_ORDER_AGAIN = "Delete and recreate the order and all orders that refer to it."
 _ELSEWHERE = (
-    "This Keystone has none of the plane's resources. If the plane or --os-cloud names another Keystone than before,"
-    " change that back, because a deletion would leave the access in the former one. Only if the resources are gone: "
+    "This Keystone has none of the ControlPlane's resources. If the ControlPlane or --os-cloud now points to a"
+    " different Keystone, revert that change, because deleting orders would not revoke access in the previous Keystone."
+    " Only if the resources no longer exist: "
 )
 
 Resources = dict[str, dict[str, Owned]]
@@ -157,7 +158,7 @@ def _unregistering(service: Owned) -> str:
 def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
     text = f"{_named(noun, owned)} is not in Keystone"
     if imports.is_existing_project(owned):
-        if_missing += " Another project of that name needs a new consent."
+        if_missing += " A new project with the same name must be allowed again in the ControlPlane."
     if noun != "endpoint":
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
     elif owned.child.status.resource.get("serviceID") in state.rows["service"]:  # a missing service is one finding
@@ -188,7 +189,7 @@ def _enabled_or_not(
     command = f"openstack {noun} set --enable {owned.child.status.id}"
     if adoption.declares_disabled(owned.child):
         change = quote('{"spec":{"resource":{"enabled":true}}}')
-        text += ", also in its K-ORC object"
+        text += " in both Keystone and its K-ORC object"
         command = f"{_on_child('patch', owned)} --type=merge -p {change}"
     yield owned.finding(Problem.DISABLED, text, f"If that is not intended: {command}", confirmable=True)
 
@@ -202,7 +203,7 @@ def _changed(noun: str, owned: Owned, row: Row) -> Iterator[AuditFinding]:
         actual = row.get(_KEYSTONE_FIELDS.get(field, field))
         if str(actual or "").strip() != value.strip():
             option = messages.OPTIONS.get(field, field)
-            text = f"{_named(noun, owned)} has the {option} {actual!r}"
+            text = f"{_named(noun, owned)} now has the {option} {actual!r}"
             remedy = f"openstack {noun} set --{option}={quote(value)} {owned.child.status.id}"
             problem = Problem.RENAMED if field == "name" else Problem.CHANGED
             yield owned.finding(problem, text, remedy, confirmable=True)
@@ -223,7 +224,7 @@ def _endpoints(
         service = own["service"].get(row["service_id"])
         if endpoint and row.get("enabled", True) and (row["service_id"], row["interface"]) not in in_region:
             place = f"is in the region {region!r}" if region else "has no region"
-            text = f"{_named('endpoint', endpoint)} {place}, so clients that name {plane.region!r} do not find it"
+            text = f"{_named('endpoint', endpoint)} {place}, so clients using region {plane.region!r} cannot find it"
             remedy = f"openstack endpoint set --region {quote(plane.region)} {id_}"
             if "regionRef" in _declared(endpoint):
                 yield endpoint.finding(Problem.OUTSIDE_REGION, text, remedy, confirmable=True)
@@ -272,7 +273,7 @@ def _leftovers(of_all_planes: Resources, state: KeystoneState) -> Iterator[Audit
             if name.startswith(adoption.INTERIM) and id_ not in of_all_planes[noun]:
                 yield AuditFinding(
                     problem=Problem.LEFT_OVER,
-                    text=f"{noun} {name!r} ({id_}) was made for an order that no longer has it",
+                    text=f"{noun} {name!r} ({id_}) was created for an order, but no order manages it now",
                     remedy=f"Unless it belongs to another management cluster: openstack {noun} delete {id_}",
                 )
 
@@ -287,8 +288,8 @@ def _projects_without_order(
         if not tags or id_ in used:
             continue
         remedy = (
-            "To order it again, see docs/how-to/existing-projects.md. If no order is to have it again:"
+            "To order it again, see docs/how-to/existing-projects.md. If it will not be ordered again:"
             f" openstack project set --remove-tag {quote(tags[0])} {id_}"
         )
-        text = f"project {row['name']!r} ({id_}) was made for an order, and no order uses it now"
+        text = f"project {row['name']!r} ({id_}) was created for an order, but no order uses it now"
         yield AuditFinding(problem=Problem.NO_ORDER, text=text, remedy=remedy, is_note=True)

@@ -97,7 +97,7 @@ def _read(bao: hvac.Client, names: Sequence[str]) -> Stored:
             if isinstance(response, dict):
                 stored[name] = Connection.of_response(response["data"])
         except Forbidden:
-            raise NotDone(f"the token may not read {path}. docs/how-to/audit.md has the policy") from None
+            raise NotDone(f"the token is not allowed to read {path}. See the policy in docs/how-to/audit.md") from None
         except UnknownAddress:
             raise NotDone(f"the URL of {path} has no TCP address") from None
         except (VaultError, RequestException, OSError) as error:
@@ -162,7 +162,9 @@ def _instructions(stored: Stored, expected: Tenant) -> str:
     if any(server.address == _UNKNOWN for server in expected.servers):
         sentences.append(f"Replace each {_UNKNOWN} with the address of that server, in the order of the pods.")
     if any(connection.username != "root" for connection in stored.values()):
-        sentences.append("The setup replaces your SQL user with root, so write your user to each connection afterward.")
+        sentences.append(
+            "The setup replaces your SQL user with root, so restore your user in each connection afterward."
+        )
     return " ".join([*sentences, "With an administrator's token in BAO_TOKEN, run"])
 
 

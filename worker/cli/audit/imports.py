@@ -65,7 +65,7 @@ def renamed(children: Sequence[Owned], state: KeystoneState) -> Iterator[AuditFi
         # A deleted one is reported as a missing grant.
         if actual is None or _is_same(actual, ordered):
             continue
-        text = f"{noun} {ordered!r} ({id_}) has the name {actual!r}"
+        text = f"{noun} {ordered!r} ({id_}) was renamed to {actual!r}"
         undo = f"openstack {noun} set --name={quote(ordered)} {id_}"
         remedy = f"If that is intended, {_accepting_rename(noun, owned)}. Otherwise: {undo}"
         yield owned.finding(Problem.RENAMED, text, remedy, confirmable=True)

@@ -128,8 +128,8 @@ def read(cloud: AdminCloud, wanted: ToRead, keystone_id: str = "") -> KeystoneSt
         if keystone_id and lists.one("role", keystone_id) is None:
             # Everything would be reported as missing.
             raise NotDone(
-                f"{cloud.auth_url} is not the plane's Keystone, or a gateway answers for it: it lacks the role"
-                f" {keystone_id} that the plane has recorded. Nothing was compared"
+                f"{cloud.auth_url} is not the ControlPlane's Keystone, or a gateway responded instead: the role"
+                f" {keystone_id} that identifies that Keystone was not found. Nothing was audited"
             )
         return read_state(lists, wanted, has_password=cloud.has_password)
     except Failed as error:
@@ -171,8 +171,8 @@ def _noting(state: KeystoneState, what: str, *, needs_password: bool = False) ->
         yield
     except Failed as error:
         if needs_password and error.status == 403:
-            remedy = "name a login with a password in --os-cloud"
-            state.skipped.append(f"{what} were not read, because Keystone hides them from this login: {remedy}")
+            remedy = "use --os-cloud to select a cloud with password authentication"
+            state.skipped.append(f"{what} were not read, because Keystone denies this credential access: {remedy}")
         else:
             state.errors.append(f"{what} could not be read: {error}")
 
@@ -226,8 +226,10 @@ def _trustee_ids(lists: Lists, users: Collection[str], state: KeystoneState) -> 
         elif len(namesakes) == 1:
             ids.update(namesakes)
         else:
-            cause = "several users of that name" if namesakes else "no such user"
-            state.skipped.append(f"--accept-trustee has no effect for {user!r}, as Keystone lists {cause}: give its id")
+            cause = "several users with that name" if namesakes else "no such user"
+            state.skipped.append(
+                f"--accept-trustee has no effect for {user!r}, because Keystone lists {cause}: use the user's ID"
+            )
     return ids
 
 

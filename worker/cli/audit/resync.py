@@ -53,7 +53,7 @@ async def request(reach: Reach, orders: Sequence[Order]) -> tuple[list[str], lis
             if await _annotate(reach, order):
                 requested.append(workflow_id)
         except Exception as error:
-            errors.append(f"{workflow_id}: no resync was requested: {cause(error)}")
+            errors.append(f"{workflow_id}: failed to request a resync: {cause(error)}")
 
     await in_batches(map(request_one, orders))
     return sorted(requested), sorted(errors)

@@ -94,7 +94,7 @@ def _tls_difference(stored: Connection, expected: Connection) -> str:
             return f"does not verify the server name {expected.server_name}"
         return ""
     if stored.certificates:
-        return "has a CA that the ControlPlane does not name, so the setup would turn verification off"
+        return "has a CA that the ControlPlane does not specify, so running the setup would disable verification"
     mode = expected.parameters.get("tls")
     if stored.parameters.get("tls") == mode:
         return ""

@@ -10,7 +10,7 @@ from pydantic import Field
 from worker.cli.reach import cause, forbidden
 from workflows.api.meta import Model
 
-AS_ADMINISTRATOR = "run the doctor as a cluster administrator"
+AS_ADMINISTRATOR = "run `c5c3-orders doctor` as a cluster administrator"
 
 
 class CheckState(Enum):

@@ -63,7 +63,7 @@ async def _diagnose(reach: Reach, account: str, stuck_after: float) -> list[Chec
                 client, reach.settings.task_queue, listed, listed_at=began, watcher_since=since
             )
         except RPCError as error:
-            checks.append(fail("temporal", f"Temporal does not list the runs: {error.message}"))
+            checks.append(fail("temporal", f"failed to list the workflows in Temporal: {error.message}"))
     checks += of_clusters
     if listed is not None:
         checks += versions.unknown(checks, outside=await versions.no_deployments((await reach.clusters()).management))
@@ -102,7 +102,7 @@ async def _temporal(reach: Reach, installed: Installation | None) -> tuple[Clien
             checks += temporal.unprotected(client)
         return client, checks
     except TemporalUnusable as error:
-        return None, [fail("temporal", str(error), "see --temporal-address, and that the server runs")]
+        return None, [fail("temporal", str(error), "check --temporal-address and that the server is running")]
     except RPCError as error:
         return None, [fail("temporal", f"Temporal reports an error: {error.message}")]
 
@@ -111,7 +111,7 @@ async def _rights(
     cluster: Cluster, reach: Reach, account: str, caller: str, standalone: Installation | None
 ) -> list[Check]:
     if standalone and standalone.login and not account:
-        return [skip("rights", "`c5c3-orders run` has the rights of its kubeconfig, and no ServiceAccount")]
+        return [skip("rights", "`c5c3-orders run` uses the permissions of its kubeconfig, not a ServiceAccount")]
     return await rights.checks(cluster, reach.settings, account, caller)
 
 
@@ -146,7 +146,7 @@ async def _clusters(
         versions.of_kubernetes(clusters.management),
         versions.of_workloads(clusters.management),
     )
-    checks = [ok("management", f"the API server answers, to {caller}"), *chain.from_iterable(by_area)]
+    checks = [ok("management", f"connected to the API server as {caller}"), *chain.from_iterable(by_area)]
     with suppress(ClusterError):  # reported among the target clusters
         registered = [registration.name for registration in await clusters.registrations()]
         listed, registered_twice = targets.served_once(listed, registered)
@@ -168,7 +168,7 @@ def _unread(listed: Listed) -> list[Check]:
         if failure.cluster == MANAGEMENT and not failure.forbidden
     ]
     if hidden := [failure.what for failure in listed.unread if failure.forbidden]:
-        checks.append(warn("orders", f"you may not list {', '.join(hidden)}", AS_ADMINISTRATOR))
+        checks.append(warn("orders", f"you are not allowed to list {', '.join(hidden)}", AS_ADMINISTRATOR))
     return checks
 
 

@@ -37,7 +37,7 @@ async def is_tenant(reach: Reach) -> bool:
 
 
 async def checks(reach: Reach, namespace: str | None) -> list[Check]:
-    unchecked = skip("management", "only the platform team can check the installation, with a cluster-wide login")
+    unchecked = skip("management", "only the platform team can check the installation, which needs cluster-wide access")
     namespace = namespace or reach.context_namespace
     if not namespace:
         return [unchecked, skip(AREA, "add -n NAMESPACE to check your orders")]
@@ -48,12 +48,12 @@ async def _orders(clusters: Clusters, reach: Reach, namespace: str) -> list[Chec
     kinds = [kind for kind in reach.kinds.values() if kind != CONTROL_PLANE]
     listed = await orders.listed(clusters, kinds, namespace, MANAGEMENT)
     if not listed.answered:
-        return [warn(AREA, f"you cannot list the orders of namespace {namespace}", "name your own with -n NAMESPACE")]
+        return [warn(AREA, f"you cannot list the orders in namespace {namespace}", "select yours with -n NAMESPACE")]
     results = []
     due = [order for order in listed.orders if not order.awaits_turn] + orders.missed_turn(listed.orders)
     if unserved := [order for order in due if _is_overlooked(order)]:
-        text = f"nothing has reported on {_named(unserved)}, so c5c3-orders is down or does not watch {namespace}"
-        results.append(fail(AREA, text, "tell your platform team"))
+        text = f"no status on {_named(unserved)}, so c5c3-orders is down or does not watch namespace {namespace}"
+        results.append(fail(AREA, text, "contact your platform team"))
     if waiting := [order for order in listed.orders if order.reasons and not order.ready]:
         results.append(warn(AREA, f"not Ready: {_named(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide"))
     ready = sum(order.ready for order in listed.orders)

@@ -107,8 +107,8 @@ def _drift_detection(workload: workloads.Workload) -> list[Check]:
     if workload.image != workloads.KORC_IMAGE or not periods or _ZERO.fullmatch(periods[-1]):
         return []
     fact = (
-        f"{workload.title} has --default-resync-period={periods[-1]}, so K-ORC gives ended access back: it enables"
-        " disabled users, and creates deleted application credentials again with their old secrets"
+        f"{workload.title} has --default-resync-period={periods[-1]}, so K-ORC restores revoked access: it enables"
+        " disabled users, and recreates deleted application credentials with their old secrets"
     )
     return [warn(AREA, fact, "remove that option, and set spec.resyncPeriod on your own K-ORC objects instead")]
 
@@ -131,9 +131,11 @@ def unknown(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
         return []
     names = ", ".join(system.name for system in systems)
     if outside and all(system.images for system in systems):
-        return [skip(AREA, f"not compared, because they run outside the cluster: {names}")]
+        return [skip(AREA, f"versions not checked, because these components run outside the cluster: {names}")]
     ranges = ", ".join(f"{system.name} {system.supported}" for system in systems)
-    remedy = f"supported are {ranges}; images are read only if you may list Deployments and StatefulSets"
+    remedy = (
+        f"supported versions: {ranges}. Reading image versions requires permission to list Deployments and StatefulSets"
+    )
     return [warn(AREA, f"unknown versions: {names}", remedy)]
 
 

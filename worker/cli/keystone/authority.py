@@ -41,7 +41,7 @@ def check(path: str) -> None:
             return
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(path)
     except ssl.SSLError:
-        raise NotDone(f"the cacert {path} has no certificate in PEM format, or a damaged one") from None
+        raise NotDone(f"the cacert {path} contains no PEM certificate, or a corrupt one") from None
     except OSError as error:
         raise NotDone(f"the cacert {path} cannot be read: {error.strerror}") from None
 
@@ -50,29 +50,29 @@ def whole(path: str, option: str = "--whole-cacert") -> Authority:
     """Returns all certificates of the bundle, without a private key that the file may have. Raises NotDone."""
     pem = _certificates(path)
     if not _fits(pem):
-        raise NotDone(f"{option} needs a file with at most 128 KiB of certificates, which {path} is not")
-    return Authority(pem, f"all of {path}")
+        raise NotDone(f"{option} cannot use {path}: it must be a file that contains certificates, at most 128 KiB")
+    return Authority(pem, f"all certificates in {path}")
 
 
 def needed(path: str, auth_url: str, catalog_url: str) -> Authority:
     """Returns the certificates of the bundle that Keystone's two addresses need. Raises NotDone."""
     certificates = _from_bundle(auth_url, path)
     if not certificates:
-        raise NotDone(f"{auth_url} has accepted the login, but a second connection has failed: try again")
+        raise NotDone(f"authentication at {auth_url} succeeded, but a second connection failed: try again")
 
     if catalog_url.startswith("https:") and catalog_url.rstrip("/") != auth_url:
         of_catalog = _from_bundle(catalog_url, path)
         certificates += of_catalog
         if not of_catalog:
-            doubt = f"warning: the catalog's {catalog_url}, which K-ORC uses, cannot be reached or verified from here"
+            doubt = f"warning: cannot reach or verify the catalog endpoint {catalog_url} (used by K-ORC) from here"
             if _fits(_certificates(path)):
                 complain(f"{doubt}, so the whole CA bundle is kept")
                 return whole(path)
-            complain(f"{doubt}. If it has another CA, put both into OS_CACERT's file and add --whole-cacert")
+            complain(f"{doubt}. If it uses a different CA, put both CAs in the OS_CACERT file and add --whole-cacert")
 
     kept = list(dict.fromkeys(certificates))
     count = "1 certificate" if len(kept) == 1 else f"{len(kept)} certificates"
-    return Authority("".join(kept), f"the {count} of {path} that Keystone needs")
+    return Authority("".join(kept), f"the {count} in {path} that Keystone needs")
 
 
 def is_public(pem: str) -> bool:

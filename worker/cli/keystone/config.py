@@ -27,8 +27,8 @@ INTERFACES = ("public", "internal", "admin")
 SECRETS = ("password", "application_credential_secret")
 _TYPES = ("password", "v3password", "v3applicationcredential")
 _SELECTORS = ("OS_CLOUD", "OS_CLOUD_NAME", "OS_CLIENT_CONFIG_FILE", "OS_CLIENT_SECURE_FILE")
-_USE_OPENRC = ". To use the OS_* variables of your openrc, leave out --os-cloud and unset OS_CLOUD"
-_NO_CLOUD = "name a cloud of your clouds.yaml with --os-cloud, or source the admin's openrc"
+_USE_OPENRC = ". To use the OS_* variables of your openrc, omit --os-cloud and unset OS_CLOUD"
+_NO_CLOUD = "select a cloud from your clouds.yaml with --os-cloud, or source an admin openrc file"
 
 
 @dataclass(frozen=True)
@@ -67,9 +67,9 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
     auth_url = versioned(given.pop("auth_url", ""))
     type_ = config.get("auth_type") or "password"
     if type_ not in _TYPES:
-        raise NotDone(f"a plane cannot use the auth_type {type_}: give it a password or an application credential")
+        raise NotDone(f"auth_type {type_} is not supported: use a password or an application credential")
     if config.get("cert"):
-        raise NotDone("the cloud logs in with a client certificate, which K-ORC cannot present")
+        raise NotDone("the cloud is configured with a client certificate, which K-ORC does not support")
 
     domains = _default_domains(given, config)
     assumed = set(domains)
@@ -125,7 +125,7 @@ def _cloud(name: str | None) -> tuple[CloudRegion, str, tuple[str, ...]]:
         without_values = str(error).partition("{")[0].removesuffix(" at: ")
         raise NotDone(f"the cloud's settings cannot be used: {without_values}") from None
     except (AttributeError, IndexError, KeyError, TypeError, ValueError):
-        raise NotDone("clouds.yaml or secure.yaml does not have the structure that `openstack` reads") from None
+        raise NotDone("clouds.yaml or secure.yaml does not have the structure that `openstack` expects") from None
     cloud.config.update(secrets)
 
     if name is None:
@@ -165,7 +165,7 @@ def _own_ca_file(config: Mapping[str, Any]) -> str:
 def _checked(ca_file: str) -> str:
     path = os.path.expanduser(ca_file.rstrip("\r"))
     if "\n" in path or "-----BEGIN" in path:
-        raise NotDone("the cloud's cacert is a certificate, but it has to be the path of a file")
+        raise NotDone("the cloud's cacert must be the path of a file, not an inline certificate")
     authority.check(path)
     return path
 
@@ -174,14 +174,17 @@ def _only(clouds: list[str]) -> str:
     if not clouds:
         raise NotDone(f"there is no clouds.yaml and no OS_AUTH_URL: {_NO_CLOUD}")
     if len(clouds) > 1:
-        raise NotDone(f"clouds.yaml has several clouds: name the admin's with --os-cloud ({_listed(clouds)})")
+        raise NotDone(f"clouds.yaml has several clouds: select the admin cloud with --os-cloud ({_listed(clouds)})")
     return clouds[0]
 
 
 def _known(loader: Loader, clouds: list[str]) -> str:
     if not (clouds or loader.config_filename):
-        return "no clouds.yaml was found here, in ~/.config/openstack, in /etc/openstack or at OS_CLIENT_CONFIG_FILE"
-    return f"{loader.config_filename} has {_listed(clouds) or 'none'}"
+        return (
+            "no clouds.yaml was found in the current directory, in ~/.config/openstack, in /etc/openstack or at"
+            " OS_CLIENT_CONFIG_FILE"
+        )
+    return f"{loader.config_filename} has {_listed(clouds) or 'no clouds'}"
 
 
 def _listed(clouds: list[str]) -> str:
@@ -195,10 +198,10 @@ def _auth(config: Mapping[str, Any]) -> dict[str, str]:
     """
     given = {**(config.get("auth") or {}), **{key: config[key] for key in _AUTH if config.get(key)}}
     if given.get("system_scope") or config.get("system_scope"):
-        raise NotDone("the login has a system scope, but a plane needs one on a project, such as admin")
+        raise NotDone("the credential has a system scope, but must be scoped to a project, such as admin")
     for key in _AUTH:
         if isinstance(given.get(key), list | dict):
-            raise NotDone(f"YAML reads the login's {key} as a list or a mapping: {QUOTE}")
+            raise NotDone(f"auth.{key} was parsed as a YAML list or mapping: {QUOTE}")
     return {key: str(given[key]) for key in _AUTH if given.get(key) not in (None, "")}
 
 
@@ -220,18 +223,18 @@ def _with_secret(auth: dict[str, str]) -> dict[str, str]:
             raise NotDone("the application credential has no secret: put it into secure.yaml")
         named = "application_credential_name" in auth and {"username", "user_id"} & auth.keys()
         if not ("application_credential_id" in auth or named):
-            raise NotDone("the application credential needs its id, or its name and its user")
+            raise NotDone("the application credential needs either an ID, or a name and a user")
         return auth
     if not {"username", "user_id"} & auth.keys():
-        raise NotDone(f"the login names no user: {_NO_CLOUD}")
+        raise NotDone(f"no username or user ID is set: {_NO_CLOUD}")
     if "password" in auth:
         return auth
     if not sys.stdin.isatty():
-        raise NotDone(f"the login has no password: put it into secure.yaml or OS_PASSWORD, and {QUOTE}")
-    return {**auth, "password": getpass.getpass("The admin's password: ")}
+        raise NotDone(f"no password is set: put it into secure.yaml or OS_PASSWORD, and {QUOTE}")
+    return {**auth, "password": getpass.getpass("Admin password: ")}
 
 
-def versioned(url: str, fault: str = "the cloud has no auth_url") -> str:
+def versioned(url: str, fault: str = "the cloud needs an auth_url") -> str:
     """Returns Keystone's URL with the path ending in /v3. Raises NotDone if it is no such URL."""
     try:
         parts = urlsplit(url.strip())

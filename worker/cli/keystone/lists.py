@@ -37,7 +37,7 @@ class Cut(Failed):
     """Keystone has returned only these `rows` of a longer list."""
 
     def __init__(self, path: str, rows: list[Row]) -> None:
-        super().__init__(f"the list {path} is cut after {len(rows)} rows: raise Keystone's list_limit and max_db_limit")
+        super().__init__(f"Keystone truncated {path} after {len(rows)} rows: raise its list_limit and max_db_limit")
         self.rows = rows
 
 
@@ -102,13 +102,13 @@ class Lists:
         except ClientException as error:
             raise Failed(f"GET {path} failed: {error}") from None
         if response.status_code != 200:
-            raise Failed(f"GET {path} was answered with {response.status_code}", response.status_code)
+            raise Failed(f"GET {path} returned HTTP {response.status_code}", response.status_code)
         try:
             body = response.json()
         except ValueError:
             body = None
         if not isinstance(body, dict) or key not in body:
-            raise Failed(f"GET {path} was answered without {key}")
+            raise Failed(f"the response to GET {path} has no {key} field")
         return body
 
 

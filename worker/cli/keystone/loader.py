@@ -15,7 +15,7 @@ from openstack.config import OpenStackConfig
 
 from worker.cli.errors import NotDone
 
-QUOTE = "put a value with special characters in single quotes"
+QUOTE = "put values with special characters in single quotes"
 _TEXT_KEYS = ("password", "secret", "name", "_id", "-id", "domain")
 """The endings of the keys whose values are texts, whatever they look like."""
 _TAG = "tag:yaml.org,2002:"

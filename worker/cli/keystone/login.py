@@ -21,17 +21,17 @@ from worker.cli.keystone.loader import QUOTE
 _SECONDS = 20
 _NO_CAUSE = "The request you have made requires authentication."
 _LONGEST_MESSAGE = 300
-_NAME_CA = "name its CA in OS_CACERT, because a plane verifies it even with verify: false"
+_NAME_CA = "set OS_CACERT to its CA file, because certificates are verified even with verify: false"
 
 RESTRICTED = (
-    "the admin's application credential is restricted, so it cannot revoke the application credentials of a user who"
-    " is disabled or has another password"
+    "the admin application credential is restricted, so it cannot revoke the application credentials of a user who"
+    " is disabled or whose password has changed"
 )
 UNRESTRICT = "run `openstack application credential create --unrestricted NAME`, and put the result in your clouds.yaml"
 PRIVATE_CA = "for a private CA, set CURL_CA_BUNDLE"
 INACTIVITY = (
-    "a Keystone with disable_user_account_days_inactive will disable the admin's user, because a login by application"
-    " credential does not count as activity"
+    "if disable_user_account_days_inactive is set, Keystone will disable the admin user, because authenticating with"
+    " an application credential does not count as activity"
 )
 
 
@@ -67,10 +67,10 @@ class Admin:
 def admin_of(cloud: AdminCloud, token: AccessInfoV3) -> Admin:
     """Returns the admin that the token belongs to. Raises NotDone if a plane could not work with this login."""
     if not token.project_scoped:
-        raise NotDone(f"the login of {token.username!r} has no project: add project_name, such as admin")
+        raise NotDone(f"the token of {token.username!r} is not scoped to a project: add project_name, such as admin")
     if "admin" not in map(str.lower, token.role_names or ()):
         raise NotDone(
-            f"{token.username!r} lacks the role admin on project {token.project_name!r}, which a plane needs to create"
+            f"{token.username!r} lacks the role admin on project {token.project_name!r}, which is required to create"
             f" users and projects; its roles are {', '.join(token.role_names or ())}"
         )
     if not cloud.has_password and token.application_credential_access_rules:
@@ -164,18 +164,18 @@ def connect(
         return session, cast(AccessInfoV3, plugin.get_access(session))
     except exceptions.SSLError as error:
         if any(code in _cause(error) for code in ("WRONG_VERSION_NUMBER", "record layer failure")):
-            raise NotDone(f"{url} does not answer with TLS: check its scheme and its port") from None
+            raise NotDone(f"{url} did not respond with TLS: check the URL's scheme and port") from None
         raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {if_untrusted}") from None
     except exceptions.ConnectionError as error:
-        raise Unanswered(f"Keystone at {url} does not answer: {_cause(error)}") from None
+        raise Unanswered(f"Keystone at {url} is unreachable: {_cause(error)}") from None
     except exceptions.MissingAuthMethods:
         raise NotDone("Keystone requires a second factor for this user: use an application credential") from None
     except exceptions.HttpError as error:
         if _is_keystones_refusal(error):
-            raise Refused(f"Keystone at {url} refuses the login: {_advice(cloud, error)}") from None
-        raise NotDone(f"{url} answers the login with {error.http_status}: is it Keystone's address?") from None
+            raise Refused(f"Keystone at {url} rejected the credential: {_advice(cloud, error)}") from None
+        raise NotDone(f"authentication at {url} returned HTTP {error.http_status}: check the Keystone URL") from None
     except (exceptions.ClientException, KeyError):
-        raise NotDone(f"{url} answers the login without a token: is it Keystone's address?") from None
+        raise NotDone(f"authentication at {url} returned no token: check the Keystone URL") from None
 
 
 def _is_keystones_refusal(error: exceptions.HttpError) -> bool:
@@ -194,9 +194,11 @@ def _advice(cloud: AdminCloud, refusal: exceptions.HttpError) -> str:
     message = _message_of(refusal, cloud)
     if "unsupported method" in message:
         method = "password" if cloud.has_password else "application_credential"
-        advice = f"its administrator has to add {method} to `[auth] methods` in keystone.conf"
+        advice = f"the Keystone administrator must add {method} to `[auth] methods` in keystone.conf"
     elif cloud.overridden:
-        advice = f"the cloud's own login is overridden by {', '.join(cloud.overridden)}. Unset the OS_* variables"
+        advice = (
+            f"the credential in clouds.yaml is overridden by {', '.join(cloud.overridden)}. Unset the OS_* variables"
+        )
     elif not cloud.has_password:
         advice = "check the application credential"
     else:
@@ -205,7 +207,7 @@ def _advice(cloud: AdminCloud, refusal: exceptions.HttpError) -> str:
             advice += f", and {QUOTE}"  # YAML and the shell both cut an unquoted password at ` #`
     if message == _NO_CAUSE:
         return advice
-    return f"{advice}. Keystone answers: {message}"
+    return f"{advice}. Keystone responded: {message}"
 
 
 def _message_of(refusal: exceptions.HttpError, cloud: AdminCloud) -> str:
@@ -239,12 +241,12 @@ def _region(cloud: AdminCloud, token: AccessInfoV3) -> str:
     regions = sorted({endpoint.region_name for endpoint in catalog.get("identity", ()) if endpoint.region_name})
     where = f"{cloud.interface} identity endpoint"
     if not regions:
-        raise NotDone(f"the catalog has no {where} in any region: name another with --interface, or add the endpoint")
+        raise NotDone(f"the catalog has no {where} in any region: use a different --interface, or add the endpoint")
     if cloud.region in regions:
         return cloud.region
     if not cloud.region and len(regions) == 1:
         return regions[0]
-    cause = f"the region {cloud.region!r} has no {where}" if cloud.region else "the cloud names no region"
+    cause = f"the region {cloud.region!r} has no {where}" if cloud.region else "no region is configured"
     raise NotDone(f"{cause}: set region_name or OS_REGION_NAME to one of {', '.join(regions)}")
 
 

@@ -32,7 +32,7 @@ async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator
     name = plane.managed_cred_ref["secretName"]
     secret = await management.get(SECRET, plane.namespace, name)
     if secret is None:
-        raise NotDone(f"its Secret {name} does not exist: log in with --os-cloud")
+        raise NotDone(f"the admin credential Secret {name} does not exist: log in with --os-cloud")
     with cloud_in(secret.get("data") or {}, plane.cloud_name) as cloud:
         yield cloud
 
@@ -52,4 +52,4 @@ def _entry(data: dict[str, bytes], cloud_name: str) -> dict[str, object]:
     try:
         return dict(yaml.safe_load(data[DOCUMENT])["clouds"][cloud_name])
     except (yaml.YAMLError, KeyError, TypeError, ValueError):
-        raise NotDone(f"its Secret has no clouds.yaml with the cloud {cloud_name!r}") from None
+        raise NotDone(f"the credential Secret has no clouds.yaml with the cloud {cloud_name!r}") from None

@@ -14,8 +14,8 @@ from worker.cli.keystone import login, stored
 
 _REQUEST_SECONDS = 10
 _RETRY_SECONDS = 1
-_NAME_CA = "the Secret's cacert, which comes from the plane, has to be valid for this address"
-_OTHER_ADDRESS = "If that address works only inside the cluster, name another with --auth-url."
+_NAME_CA = "the Secret's cacert, which comes from the ControlPlane, must be valid for this address"
+_OTHER_ADDRESS = "If that address works only inside the cluster, specify a different one with --auth-url."
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ class TeamLogin:
             except login.Refused:
                 return
             except NotDone as error:
-                cause = f"the end of the credential is not confirmed: {error.lines[0]}"
+                cause = f"revocation of the credential could not be confirmed: {error.lines[0]}"
             else:
                 cause = f"Keystone still accepts the application credential {token.application_credential_id}"
             if time.monotonic() >= deadline:

@@ -62,12 +62,12 @@ class _Test:
         login = TeamLogin(data, self._team.name, self._auth_url)
         token = await login.token()
         if token.project_name != self._team.name:
-            raise NotDone(f"the token is for the project {token.project_name!r}, and not for {self._team.name}")
+            raise NotDone(f"the token is for the project {token.project_name!r} instead of {self._team.name}")
         granted = {role.casefold() for role in token.role_names or ()}
         if missing := [role for role in self._roles if role.casefold() not in granted]:
             raise NotDone(f"the token lacks the role {missing[0]!r}")
         self._logins.append(login)
-        return f"Keystone accepts the delivered credential, as {', '.join(self._roles)}"
+        return f"Keystone accepts the delivered credential, with roles: {', '.join(self._roles)}"
 
     async def rotate(self) -> str:
         result = await rotate.rotate(self._reach, self._team.credential, self._seconds, now=True)
@@ -75,15 +75,15 @@ class _Test:
             raise NotDone(f"{result.order} has no new credential: {result.rotated.waits_on}")
         await self.log_in()
         await self._logins[0].wait_until_refused(self._seconds)
-        return "Keystone accepts the new credential, and refuses the old one"
+        return "Keystone accepts the new credential and rejects the old one"
 
     async def delete(self) -> str:
         await self._team.delete(self._seconds)
-        return f"the orders of {self._team.name} are gone"
+        return f"the orders of {self._team.name} were deleted"
 
     async def check_refusal(self) -> str:
         await self._logins[-1].wait_until_refused(self._seconds)
-        return "Keystone refuses the last credential"
+        return "Keystone rejects the credential of the deleted order"
 
 
 class _Report:
@@ -128,7 +128,7 @@ class _Report:
             task.cancel()
         if not self.is_interrupted:
             self.is_interrupted = True
-            complain("deleting the team first. A second Ctrl-C may leave its orders behind")
+            complain("deleting the test orders before exiting. A second Ctrl-C may leave them behind")
 
 
 def _print(step: StepResult) -> None:
@@ -151,7 +151,7 @@ async def run(
     try:
         address = config.versioned(auth_url) if auth_url is not None else ""
     except NotDone:
-        raise NotDone("--auth-url must be an address such as https://keystone.example.com:5000/v3", 2) from None
+        raise NotDone("--auth-url must be a URL such as https://keystone.example.com:5000/v3", 2) from None
     team = Team(reach, (await reach.clusters()).management, namespace, plane, roles)
     test = _Test(reach, team, roles, address, timeout)
     report = _Report(prints=output not in show.DATA)
@@ -171,9 +171,9 @@ async def run(
         show.data(SelfTested(passed=passed, team=team.name, steps=tuple(report.steps), left=left), output)
     if left:
         kinds = ",".join(dict.fromkeys(reach.kinds[ref.kind].plural for ref in team.uids))
-        complain(f"these orders may be left: {', '.join(left)}")
+        complain(f"these orders may still exist: {', '.join(left)}")
         kubectl = shlex.join(["kubectl", *reach.settings.cluster_options])
-        complain(f"to finish their deletion: {kubectl} -n {namespace} delete {kinds} -l {LABEL}={team.name}")
+        complain(f"to finish deleting them: {kubectl} -n {namespace} delete {kinds} -l {LABEL}={team.name}")
     if report.is_interrupted:
         return _INTERRUPTED
     return 0 if passed else 1

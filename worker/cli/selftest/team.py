@@ -26,12 +26,12 @@ LABEL = "c5c3.io/selftest"
 _POLL_SECONDS = 0.3
 _QUIET_SECONDS = 10
 _NO_WORKER = (
-    "Run `c5c3-orders doctor` as an administrator. It checks that the worker and the watcher run."
-    " If they are only busy, raise --timeout."
+    "Run `c5c3-orders doctor` as an administrator. It checks that the worker and the watcher are running."
+    " If they are just busy, increase --timeout."
 )
 _OPTIONS = {
     gates.CONTROL_PLANE_NOT_FOUND: "Check --plane, which becomes the orders' controlPlaneRef.",
-    "RoleNotAllowed": "Name an allowed role with --role, or allow this one with `c5c3-orders plane assign`.",
+    "RoleNotAllowed": "Specify an allowed role with --role, or allow this one with `c5c3-orders plane assign`.",
 }
 """The usual remedies for these reasons are about manifests, which the user of this command has not written."""
 
@@ -66,7 +66,7 @@ class Team:
                 async with wait.attempt():
                     existing = await self._read_all()
                     if len(existing) < len(self._manifests):
-                        raise NotDone(f"an order of {self.name} was deleted by somebody else")
+                        raise NotDone(f"an order of {self.name} was deleted by someone else during the test")
                     unready = [order for order in existing if not order.ready]
                     if not unready:
                         return
@@ -129,7 +129,7 @@ class _Wait:
     """The current obstacle of a wait. Once the wait is long, each new obstacle is printed on stderr."""
 
     def __init__(self) -> None:
-        self.cause = "the API server does not answer"
+        self.cause = "the API server did not respond"
         self.advice: list[str] = []
         self._began = time.monotonic()
         self._printed = ""

@@ -27,7 +27,7 @@ async def checks(cluster: Cluster) -> list[Check]:
     except ClusterError as error:
         if error.status != 403:
             raise
-        return [skip(AREA, "you may not list ClusterRoles, so tenants' rights on K-ORC's objects are not checked")]
+        return [skip(AREA, "tenant access to K-ORC objects was not checked: you are not allowed to list ClusterRoles")]
 
     warnings = []
     for role in roles:
@@ -35,13 +35,13 @@ async def checks(cluster: Cluster) -> list[Check]:
         if name in _BUILT_IN or not _is_aggregated(role) or not _writes_korc_objects(role):
             continue
         text = (
-            f"ClusterRole {name} lets the editors or admins of every namespace write K-ORC's objects. One object with"
-            " an address that never answers stops new orders, rotations and revoke for all tenants"
+            f"ClusterRole {name} lets the editors or admins of every namespace write K-ORC objects. A single object"
+            " with an unresponsive Keystone URL blocks new orders, rotations and revocations for all tenants"
         )
         labels = " ".join(f"{label}-" for label in _LABELS if label in role["metadata"]["labels"])
-        remedy = f"unless tenants use K-ORC themselves: kubectl label clusterrole {quote(name)} {labels}"
+        remedy = f"unless tenants use K-ORC directly, run: kubectl label clusterrole {quote(name)} {labels}"
         warnings.append(warn(AREA, text, remedy))
-    return warnings or [ok(AREA, "the roles edit and admin may not write K-ORC's objects")]
+    return warnings or [ok(AREA, "the ClusterRoles edit and admin do not allow writing K-ORC objects")]
 
 
 def _is_aggregated(role: Object) -> bool:

@@ -16,12 +16,12 @@ _PROTECTING = (
     (
         KEYSTONE_PROJECT,
         ("deletionPolicy", "existing"),
-        "Retain is dropped from new orders, and deleting such an order deletes its project",
+        "deletionPolicy: Retain is dropped from new orders, and deleting such an order deletes its project",
     ),
     (
         KEYSTONE_APPLICATION_CREDENTIAL,
         ("roles", "accessRules"),
-        "an order with these fields gets a credential with all of its user's rights",
+        "an order with these fields gets a credential with all of its user's permissions",
     ),
 )
 """Each kind with the fields that protect something, and the consequence of their loss."""

@@ -78,14 +78,18 @@ async def served(
     if outdated or any(kind.group == CONTROL_PLANE.group for kind in unserved):
         remedies[CONTROL_PLANE.group] = await _install_crds(cluster, settings, needs_planes=CONTROL_PLANE in unserved)
     checks = [
-        fail(area, f"{kind.kind} ({kind.api_version}) is not served", remedies.get(kind.group, ""))
+        fail(
+            area,
+            f"the CRD for {kind.kind} is missing or does not serve {kind.api_version}",
+            remedies.get(kind.group, ""),
+        )
         for kind in unserved
         if kind not in systems.OPTIONAL
     ]
     if hidden := [kind.plural for kind, answer in zip(kinds, answers, strict=True) if answer is None]:
-        checks.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", AS_ADMINISTRATOR))
+        checks.append(warn(area, f"you are not allowed to check the CRDs for {', '.join(hidden)}", AS_ADMINISTRATOR))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
-    checks = checks or [ok(area, f"all {count} kinds are served at the versions that are needed")]
+    checks = checks or [ok(area, f"all {count} CRDs are installed with the required API versions")]
     checks += [warn(area, text, f"{remedies[CONTROL_PLANE.group]}; then apply the orders again") for text in outdated]
     checks += systems.checks(unserved, await _admitted(cluster, orders))
     checks += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
@@ -135,16 +139,16 @@ async def _watcher(cluster: Cluster, namespace: str) -> list[Check]:
     holder, renewed = await renewal(cluster, namespace, WATCHER_LEASE)
     lease = f"the Lease {namespace}/{WATCHER_LEASE}"
     if renewed:
-        return [ok(AREA, f"the watcher {holder} is the active one and renews {lease}")]
+        return [ok(AREA, f"the watcher {holder} is active and is renewing {lease}")]
     named = await installation.read(cluster, namespace)
     remedy = "start `c5c3-orders watcher`; a watcher with C5C3_LEADER_ELECTION=false holds no Lease"
     if named is None:
-        remedy += ". Without a Temporal of your own, start `c5c3-orders run`"
+        remedy += ". If you have no external Temporal, start `c5c3-orders run`"
     elif named.is_run:
-        remedy = "start `c5c3-orders run` again, or see the log of its pod"
+        remedy = "start `c5c3-orders run` again, or check the logs of its pod"
     if not holder:
-        return [fail(AREA, f"no watcher is active: nobody holds {lease}", remedy)]
-    return [fail(AREA, f"no watcher is active: {holder} holds {lease} and did not renew it during the check", remedy)]
+        return [fail(AREA, f"no watcher is active: {lease} has no holder", remedy)]
+    return [fail(AREA, f"no watcher is active: {holder} holds {lease} but did not renew it during the check", remedy)]
 
 
 async def _reference(cluster: Cluster, settings: CommandLineSettings) -> list[Check]:
@@ -152,12 +156,12 @@ async def _reference(cluster: Cluster, settings: CommandLineSettings) -> list[Ch
     if not renewed:
         return [ok(AREA, "CobaltCore is not running")]
     lease = f"{settings.reference_namespace}/{REFERENCE_LEASE}"
-    text = f"CobaltCore's operator {holder} is running: it renews the Lease {lease}"
+    text = f"CobaltCore's operator {holder} is running and renewing the Lease {lease}"
     if settings.serve_beside_reference:
-        rotations = "also serves" if settings.serve_credential_rotations else "leaves it the"
+        rotations = "also reconciles" if settings.serve_credential_rotations else "does not reconcile"
         remedy = (
-            f"see that it serves other kinds only. c5c3-orders {rotations} CredentialRotations;"
-            " C5C3_SERVE_CREDENTIAL_ROTATIONS decides that"
+            f"make sure that CobaltCore reconciles only other kinds. c5c3-orders {rotations} CredentialRotations"
+            " (controlled by C5C3_SERVE_CREDENTIAL_ROTATIONS)"
         )
         return [warn(AREA, f"{text}, which C5C3_SERVE_BESIDE_REFERENCE allows", remedy)]
-    return [fail(AREA, text, "scale it to zero: two writers would fight over every status")]
+    return [fail(AREA, text, "scale it to zero, because the two operators would overwrite each other's status updates")]

@@ -44,8 +44,8 @@ def out_of_reach(run: Installation, namespace: str) -> Check:
 
     That is no failure, because the watcher's Lease shows whether `run` is working.
     """
-    command = "run the doctor on the same machine"
+    command = "run `c5c3-orders doctor` on the same machine"
     if not run.login:
         command = f"kubectl -n {namespace} exec deployment/c5c3-orders -- c5c3-orders doctor"
-    text = "the Temporal of `c5c3-orders run` is not reachable from here"
+    text = "the built-in Temporal server of `c5c3-orders run` is not reachable from here"
     return skip("temporal", f"{text}. To check it while it is running: {command}")

@@ -39,4 +39,7 @@ def advice(settings: CommandLineSettings, accounts: list[tuple[str, str]], *, ne
         return ""
     serve = settings.serve_planes or ("NAMESPACE" if needs_planes else "")
     command = install_command(serve, namespace, settings.cluster_options, force=True)
-    return f"Without Helm, run `{command}` in the operator's version. It overwrites manual changes to CRDs and roles"
+    return (
+        f"Without Helm, run `{command}` with a CLI of the same version as the operator."
+        " This overwrites manual changes to CRDs and roles"
+    )

@@ -143,14 +143,16 @@ async def _restoring(
     if bound and checked not in bound:
         namespace, name = bound[0]
         return (
-            f"ClusterRoleBinding {reinstall.BINDING} names the ServiceAccount {namespace}/{name}. If the operator uses"
-            f" that one, run the doctor with `--operator-namespace {namespace} --service-account {name}`. Otherwise"
+            f"ClusterRoleBinding {reinstall.BINDING} binds the ServiceAccount {namespace}/{name}. If the operator uses"
+            f" that one, run again with `--operator-namespace {namespace} --service-account {name}`. Otherwise"
             f" bind the roles of {manifest} to {'/'.join(checked)}"
         )
     remedy = f"set {values} in your values, and upgrade the chart to restore the roles of {manifest}."
     without_helm = reinstall.advice(settings, bound or [checked], needs_planes=False)
     if not (without_helm and is_printed):
-        without_helm = f"Without Helm, apply a copy of {FILES / manifest} whose bindings name {'/'.join(checked)}"
+        without_helm = (
+            f"Without Helm, apply a copy of {FILES / manifest} with its bindings changed to {'/'.join(checked)}"
+        )
     return f"{remedy} {without_helm}"
 
 
@@ -159,18 +161,18 @@ async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], k
     manifest = "deploy/rbac/target.yaml"
     if None in served:
         remedy = (
-            f"list the served namespaces under the key namespaces of the Secret {cluster.name}. To grant access to all"
+            f"list the managed namespaces in the `namespaces` key of Secret {cluster.name}. To grant access to all"
             " namespaces instead, set everyNamespace=true in your values, and upgrade the chart target-cluster-access"
             f" on {cluster.name}. Without Helm, bind the roles of {FILES / manifest} on that cluster"
         )
     else:
         remedy = (
-            "add the namespace to the list assignedNamespaces in your values (for a Keystone, to keystoneNamespaces),"
+            "add the namespace to assignedNamespaces in your values (for a Keystone, to keystoneNamespaces),"
             f" and upgrade the chart target-cluster-access on {cluster.name}. Without Helm, bind the roles of"
             f" {FILES / manifest} in that namespace"
         )
     rights = needed_on_target(served, keystones)
-    return await granted(area, cluster, rights, None, f"{cluster.name}'s registration", manifest, remedy)
+    return await granted(area, cluster, rights, None, f"the kubeconfig for {cluster.name}", manifest, remedy)
 
 
 async def granted(
@@ -192,12 +194,12 @@ async def granted(
     except ClusterError as error:
         if error.status != 403:
             raise
-        ask = "run the doctor with the right to create subjectaccessreviews, or in the worker's pod"
-        return [warn(area, f"you may not ask what {whose} may do", ask)]
+        ask = "run `c5c3-orders doctor` with permission to create subjectaccessreviews, or in a worker pod"
+        return [warn(area, f"you are not allowed to check the permissions of {whose}", ask)]
     denied = [right for right, allowed in zip(rights, answers, strict=True) if not allowed]
     if not denied:
-        return [ok(area, f"{whose} has all {len(rights)} rights of {manifest}")]
-    return [fail(area, f"{whose} may not {phrase}", remedy) for phrase in _phrases(denied)]
+        return [ok(area, f"{whose} has all {len(rights)} permissions in {manifest}")]
+    return [fail(area, f"{whose} is not allowed to {phrase}", remedy) for phrase in _phrases(denied)]
 
 
 def _phrases(rights: Sequence[Right]) -> list[str]:

@@ -21,7 +21,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.declaration.kind import Registry
 
 AREA = "targets"
-_WIDEN = "add it to the list under the key namespaces of the Secret {}: changes of Databases there are not watched"
+_WIDEN = "add the namespace to the `namespaces` key of Secret {}. Until then, its Database objects are not watched"
 
 
 async def checks(clusters: Clusters, registry: Registry) -> list[Check]:
@@ -47,10 +47,10 @@ def served_once(listed: Listed, names: Sequence[str]) -> tuple[Listed, list[Chec
     copies = [order for order in listed.orders if order is not served[order.uid]]
     checks = []
     for name, older in dict.fromkeys((order.cluster, served[order.uid].cluster) for order in copies):
-        text = f"{name} and {older} are the same cluster; its orders are served as those of {older}"
+        text = f"{name} and {older} are the same cluster; its orders are reconciled under the name {older}"
         remedy = (
-            "keep the name that the ControlPlanes assign, check that its registration covers all namespaces, and delete"
-            " the Secret that registers the other name"
+            "keep the name that the namespace assignments use, check that its registration covers all namespaces, and"
+            " delete the Secret that registers the other name"
         )
         checks.append(fail(AREA, text, remedy))
     return listed.model_copy(update={"orders": originals}), checks
@@ -65,17 +65,27 @@ async def _check_cluster(clusters: Clusters, registry: Registry, name: str, plan
         return [fail(AREA, f"{name} cannot be used: {error}", "correct the Secret that registers it")]
     except ClusterError as error:
         if error.status == 401:
-            return [fail(AREA, f"{name} rejects its registration's login (401)", "put a valid token into the Secret")]
+            return [
+                fail(
+                    AREA,
+                    f"{name} rejected the credentials in its registration Secret (401)",
+                    "put a valid token into the Secret",
+                )
+            ]
         remedy = (
             "check that its API server is reachable from here. If the cluster is permanently gone, see"
             ' "Retire a cluster" in docs/how-to/target-clusters.md'
         )
-        return [fail(AREA, f"{name} does not answer: {error}", remedy)]
-    checks = [ok(AREA, f"{name} answers, to {caller}"), *await versions.of_kubernetes(cluster)]
+        return [fail(AREA, f"{name} is unreachable: {error}", remedy)]
+    checks = [ok(AREA, f"connected to {name} as {caller}"), *await versions.of_kubernetes(cluster)]
     checks += await management.served(AREA, cluster, registry.definitions(on_target=True), served[0] or "default")
     keystones = {plane.keystone_namespace: plane.key for plane in planes if plane.keystone_cluster == name}
     checks += [
-        fail(AREA, f"{name} is not registered for {namespace}, where {plane} has its Keystone", _WIDEN.format(name))
+        fail(
+            AREA,
+            f"{name} is not registered for namespace {namespace}, which contains the Keystone of ControlPlane {plane}",
+            _WIDEN.format(name),
+        )
         for namespace, plane in keystones.items()
         if None not in served and namespace not in served
     ]

@@ -43,16 +43,16 @@ _WATCHER_START = timedelta(minutes=1)
 _START_OF_A_RUN = timedelta(seconds=0.2)
 """Twice the time that a new watcher takes for each order by default."""
 _ANSWER = timedelta(seconds=5)
-_START = "start `c5c3-orders worker` with C5C3_TEMPORAL_ADDRESS, namespace and task queue as here"
+_START = "start `c5c3-orders worker` with the same C5C3_TEMPORAL_ADDRESS, namespace and task queue as this command"
 
 
 async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
     """Checks the search attributes, the workers and the task queue of a Temporal that has answered."""
     where = f"Temporal at {settings.temporal_address}, namespace {settings.temporal_namespace}"
-    results = [ok(AREA, f"{where}, answers")]
+    results = [ok(AREA, f"connected to {where}")]
     try:
         await temporal.check_search_attributes(client)
-        results.append(ok(AREA, "the search attributes are there"))
+        results.append(ok(AREA, "the search attributes are registered"))
     except TemporalUnusable as error:
         text, _, remedy = str(error).partition(": ")
         results.append(fail(AREA, text, remedy))
@@ -64,7 +64,7 @@ async def checks(client: Client, settings: CommandLineSettings) -> list[Check]:
 def not_named(namespace: str) -> Check:
     """Returns the result "skipped" for an external Temporal whose address the user has not given."""
     command = f"kubectl -n {namespace} exec deployment/c5c3-orders-worker -- c5c3-orders doctor"
-    return skip(AREA, f"Temporal is not checked without --temporal-address. To check it from a worker's pod: {command}")
+    return skip(AREA, f"Temporal is not checked without --temporal-address. To check it from a worker pod: {command}")
 
 
 def unprotected(client: Client) -> list[Check]:
@@ -85,10 +85,10 @@ async def stranded(client: Client, task_queue: str) -> list[Check]:
     query = search.stranded_query(task_queue)
     async for run in client.list_workflows(query, page_size=1, limit=1):
         count = (await client.count_workflows(query)).count
-        text = f"runs on another task queue than {task_queue}: {count}, such as {run.id} on {run.task_queue}"
+        text = f"workflows on a task queue other than {task_queue}: {count}, such as {run.id} on {run.task_queue}"
         remedy = (
-            "give worker, watcher and doctor the same C5C3_TASK_QUEUE; the watcher moves the runs of its orders to its"
-            " queue. Terminate a run whose order is gone"
+            "use the same C5C3_TASK_QUEUE for the worker, the watcher and this command. The watcher moves the workflows"
+            " of its orders to its own queue. Terminate any workflow whose order no longer exists"
         )
         return [fail(AREA, text, remedy)]
     return []
@@ -97,9 +97,12 @@ async def stranded(client: Client, task_queue: str) -> list[Check]:
 async def stuck(client: Client, task_queue: str) -> list[Check]:
     """Reports the runs whose workflow task keeps failing, or that this Temporal cannot list them."""
     if not await _reports_problems(client):
-        text = "this Temporal does not reliably mark stuck runs, so the watcher may not restart them after an upgrade"
+        text = (
+            "this Temporal server does not reliably mark stuck workflows,"
+            " so the watcher may not restart them after an upgrade"
+        )
         remedy = (
-            f"use server {problems.RELIABLE_SINCE} or newer, and do not set"
+            f"use Temporal {problems.RELIABLE_SINCE} or newer, and do not set"
             " system.numConsecutiveWorkflowTaskProblemsToTriggerSearchAttribute to 0"
         )
         return [warn(AREA, text, remedy)]
@@ -108,10 +111,10 @@ async def stuck(client: Client, task_queue: str) -> list[Check]:
     if not named:
         return []
     count = max(len(named), (await client.count_workflows(query)).count)
-    text = f"stuck runs, whose workflow task keeps failing: {count}, such as {', '.join(named)}"
+    text = f"stuck workflows (their workflow task keeps failing): {count}, such as {', '.join(named)}"
     remedy = (
-        "the watcher restarts a stuck run within five minutes. If it does not, terminate each one, which loses nothing:"
-        f" `{_workflow_command(client, 'terminate', named[0])}`"
+        "the watcher restarts a stuck workflow within five minutes. If it does not, terminate each one"
+        f" (no data is lost): `{_workflow_command(client, 'terminate', named[0])}`"
     )
     return [fail(AREA, text, remedy)]
 
@@ -135,8 +138,8 @@ async def _workers(client: Client, task_queue: str) -> Check:
     """Checks that a worker answers a query of one open run, and names the workers that have polled since."""
     polling = await runs.pollers(client, task_queue)
     if not polling:
-        return fail(AREA, f"no worker polls the task queue {task_queue}", _START)
-    last = f"the last to poll {task_queue} was {_named(polling[0])}, {age(_polled(polling[0]))} ago"
+        return fail(AREA, f"no worker is polling the task queue {task_queue}", _START)
+    last = f"the last worker to poll {task_queue} was {_named(polling[0])}, {age(_polled(polling[0]))} ago"
     async for run in client.list_workflows(_OPEN.format(task_queue), page_size=_NAMED_RUNS, limit=_NAMED_RUNS):
         described = await _described(client, run.id)
         if described is None or problems.is_failing(described):
@@ -155,12 +158,12 @@ async def _workers(client: Client, task_queue: str) -> Check:
             if isinstance(error, RPCError) and error.status == RPCStatusCode.NOT_FOUND:
                 break  # it ended just now
             message = error.message if isinstance(error, RPCError) else str(error)
-            return fail(AREA, f"no worker answers for {run.id} ({message}); {last}", _START)
-        text = f"workers poll {task_queue} and answer ({time.monotonic() - began:.2f} s)"
+            return fail(AREA, f"no worker responded to a query for {run.id} ({message}); {last}", _START)
+        text = f"workers are polling {task_queue} and responding ({time.monotonic() - began:.2f} s)"
         after = [*await runs.pollers(client, task_queue), *await runs.pollers(client, own)]
         names = ", ".join(sorted({_named(poller) for poller in after if _polled(poller) > before}))
         return ok(AREA, f"{text}: {names}" if names else text)
-    return skip(AREA, f"no run is open to test a worker with; {last}")
+    return skip(AREA, f"workers were not tested, because there is no running workflow to query; {last}")
 
 
 def _polled(poller: PollerInfo) -> datetime:
@@ -192,12 +195,12 @@ async def runs_of(
     backlog = await _backlog(client, served, running, watcher_since)
     checks = await _orders_without_run(client, served, running | backlog)
     if backlog:
-        text = f"the watcher has just started, and has yet to start the runs of {len(backlog)} of {len(served)} orders"
-        checks.append(warn(AREA, text, "run the doctor again in a few minutes"))
+        text = f"the watcher has just started, and {len(backlog)} of {len(served)} orders have no workflow yet"
+        checks.append(warn(AREA, text, "run `c5c3-orders doctor` again in a few minutes"))
     # The order of a later run may have been made after the listing.
     later = {run for run, start in started.items() if listed_at and start > listed_at - _CLOCK_SKEW}
     checks += await _runs_without_order(client, listed, running - later)
-    return checks or [ok(AREA, f"each of {len(served)} orders has a run, and no run is left without its order")]
+    return checks or [ok(AREA, f"all {len(served)} orders have a running workflow, and no workflow is orphaned")]
 
 
 async def _backlog(client: Client, served: Sequence[Order], running: set[str], since: datetime | None) -> set[str]:
@@ -210,8 +213,8 @@ async def _backlog(client: Client, served: Sequence[Order], running: set[str], s
 
 async def _orders_without_run(client: Client, served: Sequence[Order], running: set[str]) -> list[Check]:
     remedy = (
-        "the watcher replaces a cancelled or terminated run within seconds; otherwise check its /readyz and its"
-        " log. To stop an order, use `c5c3-orders pause`"
+        "the watcher restarts a canceled or terminated workflow within seconds. If it does not, check its /readyz"
+        " endpoint and its logs. To stop an order, use `c5c3-orders pause`"
     )
     young_since = datetime.now(UTC) - _YOUNG
     checks = []
@@ -222,7 +225,9 @@ async def _orders_without_run(client: Client, served: Sequence[Order], running: 
         run = await _described(client, ref.workflow_id)
         if run is None or not (run.close_time is None or _has_just_completed(run, order.created)):
             where = f" on {ref.cluster}" if ref.cluster else ""
-            checks.append(fail(AREA, f"{ref.kind} {ref.key}{where} has no run, so it is not served", remedy))
+            checks.append(
+                fail(AREA, f"{ref.kind} {ref.key}{where} has no running workflow and is not reconciled", remedy)
+            )
     return checks
 
 
@@ -243,8 +248,8 @@ async def _runs_without_order(client: Client, listed: Listed, running: set[str])
             continue  # planes are not listed here, and have their own checks
         if _ours(workflow_id, unread_clusters) and await _is_open(client, workflow_id):
             command = f"{_workflow_command(client, 'signal', workflow_id)} --name resync"
-            remedy = f"the watcher signals it at its next start, and it ends; or: {command}"
-            checks.append(warn(AREA, f"the run {workflow_id} is open, and its order is not there", remedy))
+            remedy = f"the workflow will finish when the watcher next starts. To finish it now: {command}"
+            checks.append(warn(AREA, f"workflow {workflow_id} is running, but its order does not exist", remedy))
     return checks
 
 

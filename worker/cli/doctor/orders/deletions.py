@@ -31,12 +31,12 @@ def stuck(orders: Sequence[Order], seconds: float) -> list[Check]:
     for order in orders:
         if order.finalized and order.deleting is not None and order.deleting < since:
             subject = f"{order.kind} {order.ref.key} on {order.cluster}"
-            text = f"{subject} is being deleted for {age(order.deleting)}: {order.message}"
+            text = f"{subject} has been terminating for {age(order.deleting)}: {order.message}"
             # The installation is not at fault if the tenant has paused the order, or has orders that refer to it.
             is_tenants = order.reason == PAUSED or any(reason.startswith(_BLOCKED) for reason in order.reasons)
             result = warn if is_tenants else fail
             checks.append(result(AREA, text, f"c5c3-orders explain {order.kind} {order.place}"))
-    return checks or [ok(AREA, f"no deletion takes longer than {seconds:g} s")]
+    return checks or [ok(AREA, f"no deletion has been pending for longer than {seconds:g} s")]
 
 
 async def without_namespace(clusters: Clusters, registry: Registry, orders: Sequence[Order]) -> Places:

@@ -42,7 +42,7 @@ async def checks(management: Cluster, orders: Sequence[Order], registry: Registr
 
 def _warning(fact: str, dated: Sequence[tuple[datetime, str]]) -> Check:
     earliest, first = dated[0]
-    text = f"delivered {fact}: {some([name for _, name in dated])}. The first {describe_expiry(earliest)}"
+    text = f"delivered {fact}: {some([name for _, name in dated])}. The first one {describe_expiry(earliest)}"
     return warn(AREA, text, f"c5c3-orders explain {first}")
 
 

@@ -70,7 +70,7 @@ async def children(clusters: Clusters, registry: Registry) -> list[Check]:
     checks = [warn(AREA, text, AS_ADMINISTRATOR) for text in searched.forbidden]
     forgeable = {check.text for check in searched.forgeable}
     checks += [warn(AREA, check.text, check.remedy) if check.text in forgeable else check for check in searched.left]
-    return checks or [ok(AREA, f"no child and no claim is left without its order ({searched.checked} checked)")]
+    return checks or [ok(AREA, f"no orphaned child objects or name claims ({searched.checked} checked)")]
 
 
 async def search(clusters: Clusters, registry: Registry, existing: Collection[OrderRef] = ()) -> Searched:
@@ -90,7 +90,7 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
             if forbidden(error):
                 hidden.setdefault(where, {})[kind.plural] = None
             elif cluster.name:
-                failed[f"the children in {where} could not be listed: {cause(error)}"] = None
+                failed[f"child objects in {where} could not be listed: {cause(error)}"] = None
             else:
                 raise
             return []
@@ -103,7 +103,7 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
             cluster = await clusters.get(plane.keystone_cluster)
             places.append((cluster, plane.keystone_namespace, resources(registry, Beside.KEYSTONE)))
         except Exception as error:
-            failed[f"the children on cluster {plane.keystone_cluster} could not be listed: {cause(error)}"] = None
+            failed[f"child objects on cluster {plane.keystone_cluster} could not be listed: {cause(error)}"] = None
     lists = await in_batches(
         labelled(cluster, namespace, kind, order)
         for cluster, namespace, kinds in places
@@ -120,7 +120,7 @@ async def search(clusters: Clusters, registry: Registry, existing: Collection[Or
     proven = {child.ref for child in suspects if child.meta["namespace"] in trusted}
     left = await _without_order(clusters, registry, [child for child in suspects if child.ref in proven])
     forgeable = await _without_order(clusters, registry, [child for child in suspects if child.ref not in proven])
-    refused = [f"you may not list {', '.join(kinds)} in {where}" for where, kinds in hidden.items()]
+    refused = [f"you are not allowed to list {', '.join(kinds)} in {where}" for where, kinds in hidden.items()]
     return Searched([*left, *forgeable], len(genuine), refused, list(failed), forgeable)
 
 
@@ -205,23 +205,24 @@ async def _still_exists(candidate: _Candidate) -> bool:
 def _left(order: OrderKind, children: Sequence[_Candidate], *, is_registered: bool) -> Check:
     """Returns the finding for one missing order. It is only a warning if all its children are being deleted."""
     ref = children[0].ref
-    gone = "is gone" if is_registered else f"is on cluster {ref.cluster}, which is no longer registered"
+    gone = "no longer exists" if is_registered else f"is on cluster {ref.cluster}, which is no longer registered"
     text = f"{ref.workflow_id} {gone}, and has left behind {some([_describe(child) for child in children], _NAMED)}"
     if all(child.meta.get("deletionTimestamp") for child in children):
         finalizers = sorted({name for child in children for name in child.meta.get("finalizers") or ()})
-        text += f". Their deletion waits for the finalizers {', '.join(finalizers)}"
-        return warn(AREA, text, "read the conditions of those objects, and check that their controllers are running")
+        text += f". Their deletion is waiting for the finalizers {', '.join(finalizers)}"
+        return warn(AREA, text, "check the conditions of those objects, and that their controllers are running")
 
     if is_registered:
         deletes = f" That deletes {order.removal.deletes}." if order.removal else ""
         remedy = (
-            "apply the order's manifest again, which resumes managing them. To remove them, wait until the order has a"
-            f" status, and delete it.{deletes} Do not delete the objects manually, because credentials can stay valid."
+            "apply the order's manifest again to resume managing these objects. To remove them, wait until the order"
+            f" has a status, then delete it.{deletes} Do not delete the objects manually, because credentials can"
+            " stay valid."
         )
     else:
         remedy = 'register the cluster again, or follow "Retire a cluster" in docs/how-to/target-clusters.md.'
     revoke = f"c5c3-orders revoke {place(ref.namespace, ref.cluster)}"
-    remedy += f" If the tenant is gone, this revokes all credentials of its namespace and deletes no data: {revoke}"
+    remedy += f" If the tenant has left, revoke all credentials of its namespace (no data is deleted): {revoke}"
     return fail(AREA, text, remedy)
 
 

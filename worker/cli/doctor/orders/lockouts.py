@@ -31,13 +31,13 @@ def _check(lockout: Lockout) -> Check:
     command = f"c5c3-orders revoke {tenant}" + (" --undo" if lockout.undo else "")
     if lockout.covers_projects and not lockout.undo:
         command += " --disable-projects"
-    subject = f"`{command}` was run {age(lockout.since)} ago for the planes in {lockout.plane_namespace}"
+    subject = f"`{command}` was run {age(lockout.since)} ago for the ControlPlanes in {lockout.plane_namespace}"
     if lockout.report is None:
-        return warn(AREA, f"{subject}, and no worker has answered", "check the watcher's and the worker's log")
+        return warn(AREA, f"{subject}, but no worker has responded", "check the watcher and worker logs")
     left = [f"{access.order} ({access.what})" for access in lockout.report.accesses if not access.done]
     if problem := lockout.report.trouble or some(left):
-        remedy = f"run it again for the details: {command}{lockout.plane_option}"
-        return warn(AREA, f"{subject}, and is not complete: {problem}", remedy)
+        remedy = f"run it again for details: {command}{lockout.plane_option}"
+        return warn(AREA, f"{subject}, but is not complete: {problem}", remedy)
     if lockout.undo:
-        return ok(AREA, f"{subject}, and the access is being given back")
-    return warn(AREA, f"{subject}, and the ordered access has ended", f"to give it back: {lockout.undo_command}")
+        return ok(AREA, f"{subject}, and access is being restored")
+    return warn(AREA, f"{subject}, and the provisioned access is revoked", f"to restore it: {lockout.undo_command}")

@@ -34,11 +34,11 @@ def catalog_entries(orders: Sequence[Order], *, regions: bool) -> list[Check]:
         type_ = order.spec["serviceType"]
         name = order.ref.workflow_id
         if types.get_all_types(type_)[0] in PLANE_TYPES:
-            text = f"{name} has a service of the plane's own type {type_!r}, and may receive other users' tokens"
+            text = f"{name} has a service of the reserved type {type_!r}, and might receive other users' tokens"
             checks.append(warn(AREA, text, "delete the order, unless that is intended"))
         if order.ready and order.status.get("endpoints") and not regions:
-            remedy = f"unless done already, run the commands that `c5c3-orders explain {name}` shows"
-            checks.append(warn(AREA, f"K-ORC cannot give the endpoints of {name} a region", remedy))
+            remedy = f"if you have not done so yet, run the commands that `c5c3-orders explain {name}` shows"
+            checks.append(warn(AREA, f"K-ORC cannot set a region on the endpoints of {name}", remedy))
     return checks
 
 
@@ -57,9 +57,9 @@ async def shared_types(management: Cluster, orders: Sequence[Order]) -> list[Che
             services[namespace] = [child_of(KORC_SERVICE, raw) for raw in listed["items"]]
         type_ = order.spec["catalog"]["serviceType"]
         if others := same_type.other_services(services[namespace], types.get_all_types(type_), own_id):
-            text = f"{order.ref.workflow_id} shares the type {type_!r} with {same_type.describe(others)}"
+            text = f"{order.ref.workflow_id} shares the service type {type_!r} with {same_type.describe(others)}"
             step = recreate.without_catalog(KeystoneServiceSpec.model_validate(order.spec), order.ref.workflow_id)
-            remedy = f"clients may get either. Unless that is intended, {step}, or remove the other service"
+            remedy = f"clients might use either service. Unless that is intended, {step}, or remove the other service"
             checks.append(warn(AREA, text, remedy))
     return checks
 
@@ -69,7 +69,7 @@ def connected_users(orders: Sequence[Order]) -> list[Check]:
     return [
         warn(
             AREA,
-            f"clients of {order.ref.workflow_id} still use the replaced user {', '.join(users)}",
+            f"clients of {order.ref.workflow_id} still use the previous RabbitMQ user {', '.join(users)}",
             "restart them, so that they read the Secret again",
         )
         for order in orders

@@ -22,7 +22,7 @@ from workflows.reconcile import settings
 AREA = "management"
 
 STORE_DISABLES = (
-    "MariaDBDatabase, KeystoneService with an account, and with the backup also KeystoneUser,"
+    "MariaDBDatabase, KeystoneService with an account, and (if backups are enabled) KeystoneUser,"
     " KeystoneApplicationCredential and RabbitMQVhost"
 )
 
@@ -100,7 +100,7 @@ SYSTEMS = (
         (kinds.SECRET_STORE, kinds.PUSH_SECRET, kinds.EXTERNAL_SECRET, kinds.VAULT_DYNAMIC_SECRET),
         STORE_DISABLES,
         needs_store,
-        f"install External Secrets with its generators, or turn the backup off ({settings.NO_BACKUP})",
+        f"install External Secrets with its generators, or disable backups ({settings.NO_BACKUP})",
     ),
     OptionalSystem("cert-manager", (kinds.CERTIFICATE,), "MariaDBDatabase", _is_database, "install cert-manager"),
     OptionalSystem(
@@ -133,7 +133,7 @@ def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:
             results.append(absence(AREA, fact, system.disables, needing, system.remedy, system.name))
         else:
             names = ", ".join(f"{kind.kind} ({kind.api_version})" for kind in missing)
-            fact = f"{system.name} does not serve {names}"
+            fact = f"{system.name} is missing the CRDs for {names}"
             results.append(absence(AREA, fact, system.disables, needing, system.remedy))
     return results
 
@@ -154,5 +154,7 @@ def join_unneeded(results: Sequence[Check]) -> list[Check]:
     """Replaces the warnings about systems that no order needs by one warning."""
     joined = [check for check in results if not check.unneeded]
     if names := [check.unneeded for check in results if check.unneeded]:
-        joined.append(warn(AREA, f"optional systems that are missing, and that no order needs: {', '.join(names)}"))
+        joined.append(
+            warn(AREA, f"optional components that are not installed (no order needs them): {', '.join(names)}")
+        )
     return joined

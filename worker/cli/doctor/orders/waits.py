@@ -31,19 +31,22 @@ def checks(orders: Sequence[Order], registry: Registry) -> list[Check]:
     unrotated = [order for order in served if waits_for_rotation(order, registry[order.kind])]
     warnings = []
     if unanswered:
-        warnings.append(_warning("Keystone does not answer K-ORC's requests for", unanswered))
+        warnings.append(_warning("Keystone is not responding to K-ORC's requests for", unanswered))
     if unrotated:
         warnings.append(_warning("a requested rotation has not replaced the credential of", unrotated))
     if frozen := [order for order in served if is_frozen(order)]:
-        fact = "these orders lack their plane's consent and are frozen, so nothing is created, rotated or repaired:"
+        fact = (
+            "some orders are frozen, because their ControlPlane does not allow them."
+            " Nothing is created, rotated or repaired for:"
+        )
         warnings.append(_warning(fact, frozen))
     if paused := [order.ref.workflow_id for order in served if _has_own_pause(order)]:
         text = f"these orders are paused, so nothing is rotated or repaired: {some(paused)}"
         warnings.append(warn(AREA, text, f"c5c3-orders unpause {paused[0]}"))
     named = {order.ref for order in (*unanswered, *frozen)}
     if failing := [order for order in served if order.ref not in named and _needs_platform_team(order)]:
-        fact = "these orders fail, or have waited for the platform for over five minutes:"
-        warnings.append(_warning(fact, failing, f". The first reads {failing[0].cause}"))
+        fact = "these orders are failing, or have been waiting for the platform team for over five minutes:"
+        warnings.append(_warning(fact, failing, f". The first one reports {failing[0].cause}"))
     return warnings
 
 

@@ -28,15 +28,15 @@ async def checks(management: Cluster, ref: BrokerRef) -> list[Check]:
     replicas = located.bus.cluster.spec.get("replicas", 1)
     running = sorted(name for name, is_running in nodes.items() if is_running)
     if len(running) == replicas:
-        return [ok(AREA, f"{ref} runs as many nodes as spec.replicas declares ({replicas})")]
+        return [ok(AREA, f"{ref} has as many running nodes as spec.replicas ({replicas})")]
 
     text = f"{ref} has spec.replicas: {replicas}, but reports these running nodes: {some(running, 9)}"
     if len(running) > replicas:
         return [warn(AREA, text, f"check the cluster's members: {ref.command('rabbitmqctl', 'cluster_status')}")]
     text += (
-        ". A node is down, or has lost its data and formed a cluster of its own. Such a node rejects the users of"
-        " orders that report Ready"
+        ". A node is down, or has lost its data and formed a cluster of its own. Such a node rejects the credentials"
+        " of orders, even though they report Ready"
     )
     commands = ";".join(ref.command("rabbitmqctl", "cluster_status", node=node) for node in range(replicas))
-    remedy = f"start the missing node, or join it to the others again. To compare what the nodes report: {commands}"
+    remedy = f"start the missing node, or rejoin it to the cluster. To compare what the nodes report: {commands}"
     return [warn(AREA, text, remedy)]

@@ -111,7 +111,7 @@ async def _check_broker(
     after = await _inventory(management, ref) if undeclared else before
     undeclared &= _issued(after, ordered)
     if not undeclared:
-        return [ok(AREA, f"{ref} has no revoked user")]
+        return [ok(AREA, f"{ref} has no revoked users")]
 
     newest = {user.vhost: user.generation for user in sorted(declared)}
     deletable = []
@@ -179,11 +179,11 @@ def _warn_of_possible_use(ref: BrokerRef, user: IssuedUser, vhost: Child) -> Che
     remedy = f"if no client needs the user, delete it: {ref.command('rabbitmqctl', 'delete_user', user.name)}"
     if order := order_named(RABBITMQ_VHOST.kind, vhost.metadata.labels):
         resync = shlex.join(["c5c3-orders", "resync", order.workflow_id])
-        remedy = f"have its order remove it with `{resync}`. If this warning remains, and {remedy}"
+        remedy = f"run `{resync}` so that its order removes the user. If this warning remains, and {remedy}"
     return warn(AREA, text, remedy)
 
 
 def _warn_of_other_vhosts(ref: BrokerRef, user: IssuedUser) -> Check:
     text = f"{ref} has the user {user.name}, which has no User object and also has permissions on other vhosts"
     command = ref.command("rabbitmqctl", "list_user_permissions", user.name)
-    return warn(AREA, text, f"delete it only if an order has issued it. To see its permissions: {command}")
+    return warn(AREA, text, f"delete it only if it was created for an order. To see its permissions: {command}")

@@ -60,12 +60,12 @@ async def connect(management: Cluster, ref: BrokerRef) -> AsyncIterator[tuple[br
         raise Unreachable(str(error).removesuffix("."), gone=error.gone) from None
     if _is_service(located.bus.management_url) and "KUBERNETES_SERVICE_HOST" not in os.environ:
         # Outside the cluster the name may lead to another server, which would receive the administrator's password.
-        raise Unreachable("only pods can reach its management API")
+        raise Unreachable("its management API is reachable only from inside the cluster")
     try:
         async with located.api() as api:
             yield located, api
     except (rabbitmq.NoAnswer, TimeoutError) as error:
-        raise Unreachable(f"the request to its management API failed ({str(error) or 'no answer'})") from None
+        raise Unreachable(f"the request to its management API failed ({str(error) or 'no response'})") from None
 
 
 async def checks(management: Cluster, plane: ControlPlane, orders: Sequence[Order]) -> list[Check]:
@@ -79,10 +79,10 @@ async def checks(management: Cluster, plane: ControlPlane, orders: Sequence[Orde
             has_alarm = await api.has_alarm()
     except Unreachable as error:
         advice = "" if error.gone else f". To check it: {on_node}"
-        return [skip(AREA, f"{plane.key}: its broker was not checked for an alarm: {error}{advice}")]
+        return [skip(AREA, f"{plane.key}: RabbitMQ was not checked for alarms: {error}{advice}")]
     if has_alarm:
-        text = f"{plane.key}: {ref} has a memory or disk alarm, which blocks the publishers of all vhosts"
-        return [fail(AREA, text, f"empty the longest queues, or add memory or disk space. To see which: {on_node}")]
+        text = f"{plane.key}: {ref} has a memory or disk alarm, which blocks publishers on all vhosts"
+        return [fail(AREA, text, f"empty the longest queues, or add memory or disk space. To list alarms: {on_node}")]
     return [ok(AREA, f"{plane.key}: {ref} has no alarm")]
 
 

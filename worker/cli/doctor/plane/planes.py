@@ -44,7 +44,7 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     listed = (await clusters.management.list(CONTROL_PLANE))["items"]
     planes = [ControlPlane.model_validate(raw) for raw in listed]
     if not planes:
-        remedy = "every order names the plane that serves it: `c5c3-orders plane init` prints one"
+        remedy = "every order needs a ControlPlane. Generate one with `c5c3-orders plane init`"
         return [warn(AREA, "there is no ControlPlane", remedy)]
     parts = (_credential, _application_credential, _bundles, _database)
     pending = [part(clusters, plane) for plane in planes for part in parts]
@@ -72,8 +72,8 @@ def _duplicates(plane: ControlPlane) -> list[Check]:
     places = [place(namespace, cluster) for namespace, cluster in plane.duplicate_assignments()]
     if not places:
         return []
-    text = f"{plane.key}: namespaceAssignments has several entries for {some(places, 20)}, and only the first counts"
-    return [warn(AREA, text, f"remove the later ones: c5c3-orders plane assign {plane.key} {' '.join(places[:20])}")]
+    text = f"{plane.key}: namespaceAssignments has several entries for {some(places, 20)}; only the first applies"
+    return [warn(AREA, text, f"remove the duplicates: c5c3-orders plane assign {plane.key} {' '.join(places[:20])}")]
 
 
 def _unversioned_address(plane: ControlPlane) -> list[Check]:
@@ -95,8 +95,8 @@ async def _bundles(clusters: Clusters, plane: ControlPlane) -> list[Check]:
         size = len(b64decode((secret.get("data") or {}).get(key, "")))
         if size > authority.MOST_BYTES:
             text = (
-                f"{plane.key}: the CA bundle {key} of Secret {namespace}/{name} has {size / 1024:.0f} KiB. Tenants'"
-                " Secrets get all of it, and a process with more than 128 KiB in one variable does not start"
+                f"{plane.key}: the CA bundle {key} of Secret {namespace}/{name} is {size / 1024:.0f} KiB. It is copied"
+                " to tenant Secrets, and a process cannot start with an environment variable larger than 128 KiB"
             )
             remedy = "keep only the certificates that the server's chain needs"
             if plane.external:  # such a plane has no database, so this is Keystone's bundle
@@ -130,18 +130,26 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     checks = []
     if plane.paused:
         checks.append(
-            warn(AREA, f"{plane.key} is paused: nothing is written for its orders", "remove its c5c3.io/paused")
+            warn(
+                AREA,
+                f"{plane.key} is paused, so its orders are not provisioned, rotated or deleted",
+                "remove its c5c3.io/paused annotation",
+            )
         )
     condition = find(plane.status.conditions, ADMIN_CREDENTIAL_READY)
     # A plane for databases may also declare a Keystone that nothing runs, and have a condition set by hand.
     only_infrastructure = _has_only_infrastructure(plane) or (not plane.external and plane.db_credentials_ready)
     if condition is None and only_infrastructure:
-        return [*checks, ok(AREA, f"{plane.key}: has no admin credential, and serves only databases or vhosts")]
+        return [*checks, ok(AREA, f"{plane.key}: has no admin credential, and provides only databases or vhosts")]
     if condition is None:
         remedy = settings.serve(plane.namespace) if plane.external else "start its operator"
         return [
             *checks,
-            fail(AREA, f"{plane.key}: AdminCredentialReady is not True, because nothing serves it", remedy),
+            fail(
+                AREA,
+                f"{plane.key}: AdminCredentialReady is not True, because no operator manages this ControlPlane",
+                remedy,
+            ),
         ]
     if not plane.admin_credential_ready:
         text = f"{plane.key}: AdminCredentialReady is not True: {condition.message or condition.reason}"
@@ -150,14 +158,16 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     for name in sorted(secrets):
         listed = await clusters.management.list(SECRET, plane.namespace, name=name, metadata_only=True)
         if not listed["items"]:
-            text = f"{plane.key}: the Secret {plane.namespace}/{name}, by which K-ORC logs in, is missing"
-            checks.append(fail(AREA, text, "see the ControlPlane's operator, which makes it"))
+            text = f"{plane.key}: the Secret {plane.namespace}/{name} with K-ORC's credentials is missing"
+            checks.append(
+                fail(AREA, text, "check the operator that manages the ControlPlane, which creates this Secret")
+            )
     raw = await clusters.management.get(KORC_DOMAIN, plane.namespace, plane.domain_handle)
     domain = child_of(KORC_DOMAIN, raw) if raw else None
     if domain is None or not korc.up_to_date(domain):
         message = korc.latest_message(domain) if domain else "it does not exist"
         text = f"{plane.key}: the import of its admin domain, Domain {plane.domain_handle}, is not Available: {message}"
-        checks.append(fail(AREA, text, "see K-ORC: is it running, and does Keystone answer it?"))
+        checks.append(fail(AREA, text, "check that K-ORC is running and can reach Keystone"))
     return checks or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC has imported its domain")]
 
 
@@ -178,10 +188,10 @@ async def _application_credential(clusters: Clusters, plane: ControlPlane) -> li
             with closing(session.session):
                 can_lapse = await asyncio.to_thread(login.can_become_inactive, session, cloud, user_id)
     except NotDone as error:
-        text = f"{plane.key}: its application credential was not checked for a restriction: {error}"
+        text = f"{plane.key}: could not check whether the admin application credential is restricted: {error}"
         in_pod = "KUBERNETES_SERVICE_HOST" in os.environ
         if in_pod and isinstance(error, login.Unanswered):
-            text += ". The chart's NetworkPolicy may close that port to this pod. Run the doctor on your machine too"
+            text += ". The chart's NetworkPolicy may block that port for this pod. Also run doctor on your machine"
         return [skip(AREA, text)]
     checks = []
     if login.is_restricted(token):
@@ -189,13 +199,13 @@ async def _application_credential(clusters: Clusters, plane: ControlPlane) -> li
         checks.append(warn(AREA, f"{plane.key}: {login.RESTRICTED}", remedy))
     if can_lapse:
         checks.append(warn(AREA, f"{plane.key}: {login.INACTIVITY}", login.exemption(cloud, user_id)))
-    return checks or [ok(AREA, f"{plane.key}: the admin's application credential is unrestricted")]
+    return checks or [ok(AREA, f"{plane.key}: the admin application credential is unrestricted")]
 
 
 async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     """Checks the prerequisites of MariaDBDatabases if the plane issues credentials."""
     if not plane.issues_credentials or plane.database is None:
-        return [ok(AREA, f"{plane.key}: issues no database credentials, so there is nothing to onboard")]
+        return [ok(AREA, f"{plane.key}: issues no database credentials, so no database setup is needed")]
     checks = []
     if not plane.db_credentials_ready:
         checks.append(_not_onboarded(plane))
@@ -206,31 +216,31 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
         message = "it does not exist" if server is None else not_ready(server)
         if message:
             text = f"{plane.key}: MariaDB {plane.keystone_namespace}/{name} is not Ready: {message}"
-            checks.append(fail(AREA, text, "see mariadb-operator and the server"))
+            checks.append(fail(AREA, text, "check mariadb-operator and the MariaDB server"))
     except Exception as error:
         if isinstance(error, NotServed) and not plane.keystone_cluster:
             return checks  # the absent operator has a line of its own
-        where = f"cluster {plane.keystone_cluster}" if plane.keystone_cluster else "management cluster"
-        text = f"{plane.key}: the shared MariaDB could not be read on Keystone's {where}: {cause(error)}"
-        remedy = "check that the cluster is registered, answers, and serves MariaDB"
+        where = f"Keystone's cluster {plane.keystone_cluster}" if plane.keystone_cluster else "the management cluster"
+        text = f"{plane.key}: the shared MariaDB could not be read on {where}: {cause(error)}"
+        remedy = "check that the cluster is registered and reachable, and has the MariaDB CRD"
         checks.append(warn(AREA, text, AS_ADMINISTRATOR) if forbidden(error) else fail(AREA, text, remedy))
     certificate = None
     with suppress(NotServed):
         certificate = await clusters.management.get(CERTIFICATE, plane.namespace, CLIENT)
     message = "" if certificate is None else not_ready(certificate)
     if message:
-        text = f"{plane.key}: Certificate {CLIENT}, by which OpenBao lets its orders in, is not Ready: {message}"
-        checks.append(fail(AREA, text, "see cert-manager and the ClusterIssuer openbao-ca-issuer"))
-    state = "is Ready" if certificate is not None else "comes with the first order"
-    return checks or [ok(AREA, f"{plane.key}: database {name} is onboarded and Ready; the client certificate {state}")]
+        text = f"{plane.key}: Certificate {CLIENT}, used to authenticate to OpenBao, is not Ready: {message}"
+        checks.append(fail(AREA, text, "check cert-manager and the ClusterIssuer openbao-ca-issuer"))
+    state = "is Ready" if certificate is not None else "will be created with the first order"
+    return checks or [ok(AREA, f"{plane.key}: database {name} is set up and Ready; the client certificate {state}")]
 
 
 def _not_onboarded(plane: ControlPlane) -> Check:
     text = f"{plane.key}: DBCredentialsReady is not True"
     condition = find(plane.status.conditions, DB_CREDENTIALS_READY)
     if not _has_only_infrastructure(plane):  # the plane's own operator sets the condition
-        remedy = f"run {ONBOARDING}, as docs/how-to/databases-and-vhosts.md shows"
+        remedy = f"run {ONBOARDING}, as described in docs/how-to/databases-and-vhosts.md"
         return fail(AREA, text, remedy)
     if condition is None:
-        return fail(AREA, f"{text}, because nothing serves it", settings.serve(plane.namespace))
+        return fail(AREA, f"{text}, because no operator manages this ControlPlane", settings.serve(plane.namespace))
     return fail(AREA, f"{text}: {condition.message or condition.reason}")

@@ -29,7 +29,7 @@ from workflows.reconcile import settings
 AREA = "planes"
 _SECONDS = 5.0
 _WITHOUT_OPENBAO = (
-    f"without OpenBao, turn the backup off ({settings.NO_BACKUP}), which helps neither services nor databases"
+    f"if you have no OpenBao, disable backups ({settings.NO_BACKUP}); services and databases still require OpenBao"
 )
 
 
@@ -38,7 +38,7 @@ async def checks(management: Cluster, planes: list[ControlPlane], orders: Sequen
     needing = list(filter(systems.needs_store, orders))
     with_store = [plane for plane in planes if await _has_store(management, plane)]
     if not with_store:
-        fact = "no plane has a secret store for OpenBao"
+        fact = "no ControlPlane has a secret store for OpenBao"
         remedy = _creating_stores(planes)
         return [systems.absence(AREA, fact, systems.STORE_DISABLES, needing, remedy, "a secret store for OpenBao")]
     stores = [check for plane in planes for check in await _stores(management, plane, needing)]
@@ -50,14 +50,12 @@ def _creating_stores(planes: Sequence[ControlPlane]) -> str:
     steps = []
     if any(plane.has_default_store for plane in planes):
         steps.append(
-            f"set {settings.OPENBAO_URL} for a served plane, or run"
+            f"set {settings.OPENBAO_URL} if c5c3-orders manages the ControlPlane, or run"
             " `c5c3-orders openbao setup-eso-tenant NAMESPACE --url OPENBAO_URL --kubeconfig FILE`"
         )
     if with_own_store := [plane.key for plane in planes if not plane.has_default_store]:
-        steps.append(
-            f"create the store that spec.secretStoreRef of {some(with_own_store)} names, or correct that field"
-        )
-    return f"{_WITHOUT_OPENBAO}. With it, {'; '.join(steps)}"
+        steps.append(f"create the store named in spec.secretStoreRef of {some(with_own_store)}, or correct that field")
+    return f"{_WITHOUT_OPENBAO}. If you have OpenBao, {'; '.join(steps)}"
 
 
 async def _has_store(management: Cluster, plane: ControlPlane) -> bool:
@@ -75,7 +73,7 @@ async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Or
     ref = plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
-        return [fail(AREA, f"{plane.key}: its secretStoreRef names no kind of store: {ref['kind']}")]
+        return [fail(AREA, f"{plane.key}: spec.secretStoreRef has an unsupported kind: {ref['kind']}")]
     namespaces = [""]
     if kind is SECRET_STORE:
         namespaces = list(dict.fromkeys((plane.namespace, *plane.spec.korc.service_registrations.allowed_namespaces)))
@@ -99,7 +97,7 @@ async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Or
         message = not_ready(stores[namespace]) if namespace in stores else ""
         if message:
             faults.setdefault(message, []).append(namespace)
-    remedy = "see External Secrets and OpenBao: is it unsealed, and does it know the store's login?"
+    remedy = "check External Secrets, and that OpenBao is unsealed and accepts the store's credentials"
     checks += [fail(AREA, f"{subject(where)} is not Ready: {message}", remedy) for message, where in faults.items()]
 
     place = f" in {some(namespaces)}" if kind is SECRET_STORE else ""
@@ -120,10 +118,10 @@ async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Chec
     return [*unusable, *(check for result in results for check in result)]
 
 
-_DECLINES = "OpenBao at {} listens and requires a client certificate, so its seal was not checked"
+_DECLINES = "OpenBao at {} is reachable but requires a client certificate, so its seal status was not checked"
 _CLOSES = (
-    "OpenBao at {} closed the connection, so its seal was not checked. Either it requires a client certificate, or it"
-    " is sealed or down behind a proxy"
+    "OpenBao at {} closed the connection, so its seal status was not checked. Either it requires a client certificate,"
+    " or it is sealed or down behind a proxy"
 )
 _CHECK_SEAL = "run `bao status` on each OpenBao server, and unseal or start it"
 _UNHEALTHY = {
@@ -146,20 +144,20 @@ async def health(server: str) -> list[Check]:
     except (aiohttp.ClientConnectorError, TimeoutError) as error:
         if isinstance(error.__cause__, ConnectionResetError):
             # OpenBao itself completes the handshake or sends an alert, even while it is sealed.
-            text = f"OpenBao at {server} may be sealed or down behind a proxy: the TLS handshake was cut off"
+            text = f"OpenBao at {server} may be sealed or down behind a proxy: the TLS handshake was interrupted"
             return [warn(AREA, text, _CHECK_SEAL)]
         where = urlsplit(server).netloc
-        text = f"OpenBao at {where} is unreachable from here ({type(error).__name__}); rely on its stores' conditions"
-        return [warn(AREA, text, "run this in the worker's pod, where that name is known")]
+        text = f"OpenBao at {where} is unreachable from here ({type(error).__name__}); rely on the secret store status"
+        return [warn(AREA, text, "run `c5c3-orders doctor` in a worker pod, where that hostname resolves")]
     except (aiohttp.ClientError, OSError) as error:
         return [_unchecked(server, error)]
     if status == 503 and '"sealed"' not in body:
-        return [fail(AREA, f"OpenBao at {server} is sealed or down: a proxy in front of it answers 503", _CHECK_SEAL)]
+        return [fail(AREA, f"OpenBao at {server} is sealed or down: its proxy returned HTTP 503", _CHECK_SEAL)]
     if status in _UNHEALTHY:
         fault, remedy = _UNHEALTHY[status]
         return [fail(AREA, f"OpenBao at {server} {fault}", remedy)]
     if status >= 400:
-        return [warn(AREA, f"OpenBao at {server} answers its health with {status}", "see its log")]
+        return [warn(AREA, f"OpenBao at {server} failed its health check with HTTP {status}", "check its logs")]
     return [ok(AREA, f"OpenBao at {server} is unsealed"), *versions.OPENBAO.checks(_version(body), server)]
 
 
@@ -180,7 +178,7 @@ def not_ready(raw: Object) -> str:
     """Returns the controller's message on why the object is not Ready. Empty if it is Ready."""
     ready = find(conditions_of(raw), "Ready")
     if ready is None:
-        return "its controller has not reported on it yet"
+        return "its controller has not reported a Ready condition yet"
     if ready.status == "True":
         return ""
     return ready.message or ready.reason
