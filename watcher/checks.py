@@ -52,7 +52,7 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
         missing.append(f"secrets in namespace {settings.clusters_namespace}")
     if missing := list(dict.fromkeys(missing)):
         raise CannotStart(
-            f"no permission to list {', '.join(missing)} on the management cluster: bind the roles of deploy/rbac to"
+            f"no permission to list {', '.join(missing)} on the management cluster: bind the roles in deploy/rbac to"
             " the watcher's identity (it needs list and watch on each)"
         )
     if settings.leader_election:
@@ -73,13 +73,13 @@ async def _try_list(cluster: Cluster, kind: Kind, namespace: str | None, labels:
 def _missing_crd(kind: Kind, settings: WatcherSettings) -> CannotStart:
     install = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
     return CannotStart(
-        f"the management cluster does not serve {kind.kind} ({kind.api_version}): install the"
-        f" CustomResourceDefinitions of deploy/crds, by the chart or by `{install}`"
+        f"the management cluster has no CRD for {kind.kind} ({kind.api_version}): install the"
+        f" CustomResourceDefinitions in deploy/crds, with the Helm chart or with `{install}`"
     )
 
 
 def _log_missing_kind(kind: Kind) -> None:
-    _log.debug("%s is not served here; retrying every minute", _name(kind))
+    _log.debug("the CRD of %s is not installed; retrying every minute", _name(kind))
 
 
 async def _check_lease(cluster: Cluster, settings: WatcherSettings) -> None:
@@ -88,9 +88,9 @@ async def _check_lease(cluster: Cluster, settings: WatcherSettings) -> None:
     except ClusterError as error:
         if error.status == 403:
             raise CannotStart(
-                f"no permission on the Lease {settings.operator_namespace}/{NAME}: bind the roles of deploy/rbac"
-                " to the watcher's identity (get, create and update on leases there), set"
-                " C5C3_OPERATOR_NAMESPACE to the watcher's namespace, or C5C3_LEADER_ELECTION=false"
+                f"no permission on the Lease {settings.operator_namespace}/{NAME}: bind the roles in deploy/rbac to"
+                " the watcher's identity (get, create and update on leases there), set C5C3_OPERATOR_NAMESPACE to the"
+                " watcher's namespace, or set C5C3_LEADER_ELECTION=false"
             ) from None
         raise _unusable(error) from None
 
@@ -98,8 +98,8 @@ async def _check_lease(cluster: Cluster, settings: WatcherSettings) -> None:
 def _unusable(error: ClusterError) -> CannotStart:
     if error.status == 401:
         return CannotStart(
-            "the management cluster does not know us (401): check the kubeconfig in C5C3_KUBECONFIG, or the pod's"
-            " ServiceAccount"
+            "the management cluster rejected the watcher's credentials (401): check the kubeconfig in"
+            " C5C3_KUBECONFIG, or the pod's ServiceAccount"
         )
     return CannotStart(f"the management cluster cannot be used: {error}")
 

@@ -46,7 +46,7 @@ class Health:
             return [f"the Lease was last seen {age:.0f} s ago"] if age > self.queue_seconds else []
         why = self.engine.stale(self.fresh_seconds)
         if (oldest := self.engine.queue.oldest) > self.queue_seconds:
-            why.append(f"a signal has waited for {oldest:.0f} s: Temporal does not accept it")
+            why.append(f"a signal has been pending for {oldest:.0f} s: Temporal has not accepted it")
         return why
 
     def snapshot(self) -> GaugeValues:

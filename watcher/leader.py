@@ -123,7 +123,7 @@ class Leader:
             self._is_failing = True
             self._error = error if isinstance(error, ClusterError) else None
             what = f"the Lease {self._namespace}/{NAME} cannot be read or written"
-            _log.log(level, "%s, retrying every few seconds: %s", what, str(error) or "no answer")
+            _log.log(level, "%s, retrying every few seconds: %s", what, str(error) or "no response")
             return False
         return self._holder == self._identity
 
@@ -176,7 +176,7 @@ class Leader:
         holder = (lease.get("spec") or {}).get("holderIdentity") or ""
         is_new_holder = holder not in ("", self._holder)
         if is_new_holder and Installation.of(lease).is_run and not self.installation.is_run:
-            _log.warning("%s, a `c5c3-orders run`, serves the orders: this installation waits until it stops", holder)
+            _log.warning("%s (a `c5c3-orders run` process) is reconciling the orders: waiting for it to stop", holder)
         self._holder = holder
         version = lease["metadata"]["resourceVersion"]
         if version != self._version:

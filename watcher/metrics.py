@@ -19,7 +19,7 @@ _meter = metrics.get_meter("c5c3.watcher")
 RECONNECTS = _meter.create_counter("c5c3_watcher_reconnects", description="Watches restarted")
 RELISTS = _meter.create_counter("c5c3_watcher_relists", description="Lists completed, including initial ones")
 SIGNALS = _meter.create_counter("c5c3_watcher_rings", description="Signals to workflows, by outcome")
-RESTARTS = _meter.create_counter("c5c3_watcher_restarts", description="Stuck runs terminated, by kind")
+RESTARTS = _meter.create_counter("c5c3_watcher_restarts", description="Stuck workflow runs terminated, by kind")
 EVENTS = _meter.create_counter("c5c3_watcher_events", description="Objects received, by kind and outcome")
 SIGNAL_LATENCY = _meter.create_histogram(
     "c5c3_watcher_ring_latency_seconds",
@@ -90,7 +90,7 @@ def _gauge(name: str, description: str, values: Callable[[GaugeValues], Iterable
 
 
 _gauge(
-    "c5c3_watcher_stream_age_seconds", "Seconds since the stalest stream of a cluster and kind received data",
+    "c5c3_watcher_stream_age_seconds", "Seconds since the stalest watch of a cluster and kind received data",
     lambda s: (Observation(age, {"cluster": cluster_label(c), "kind": k}) for (c, k), age in s.stream_ages.items()),
 )  # fmt: skip
 _gauge(
@@ -98,18 +98,19 @@ _gauge(
     lambda snapshot: (Observation(int(engaged), {"cluster": name}) for name, engaged in snapshot.clusters.items()),
 )  # fmt: skip
 _gauge(
-    "c5c3_watcher_cluster_duplicate_orders", "Orders served under an older name of their cluster, by both names",
+    "c5c3_watcher_cluster_duplicate_orders",
+    "Orders on a cluster that is registered twice, by duplicate name and name in use",
     lambda snapshot: (
         Observation(count, {"cluster": name, "served_as": served}) for (name, served), count in snapshot.doubles.items()
     ),
 )  # fmt: skip
 _gauge("c5c3_watcher_pending_rings", "Signals not yet accepted by Temporal", lambda s: [Observation(s.pending)])
-_gauge("c5c3_watcher_backlog_rings", "Orders of a cold start not yet signalled", lambda s: [Observation(s.backlog)])
+_gauge("c5c3_watcher_backlog_rings", "Orders not yet signaled after a cold start", lambda s: [Observation(s.backlog)])
 _gauge(
     "c5c3_watcher_oldest_pending_ring_age_seconds", "Age of the oldest signal not yet accepted by Temporal",
     lambda snapshot: [Observation(snapshot.oldest_pending)],
 )  # fmt: skip
-_gauge("c5c3_watcher_leading", "Whether this replica is the active one", lambda s: [Observation(int(s.leading))])
+_gauge("c5c3_watcher_leading", "Whether this replica is the leader", lambda s: [Observation(int(s.leading))])
 _gauge(
     "c5c3_orders", "Orders by kind, readiness, and the reason of the first unmet condition",
     lambda snapshot: (
@@ -142,6 +143,6 @@ _gauge(
     lambda s: (Observation(count, {"kind": kind, "reason": reason}) for (kind, reason), count in s.expiring.items()),
 )  # fmt: skip
 _gauge(
-    "c5c3_children_without_order", "Children whose labels or owner name an order that is gone",
+    "c5c3_children_without_order", "Child objects whose labels or owner refer to an order that no longer exists",
     lambda snapshot: (Observation(count, {"kind": kind}) for kind, count in snapshot.orphans.items()),
 )  # fmt: skip

@@ -9,20 +9,22 @@ from worker.settings import ConnectionSettings
 
 class WatcherSettings(ConnectionSettings):
     operator_namespace: str = Field("c5c3-system", min_length=1, description="the namespace of the watcher's Lease")
-    leader_election: bool = Field(True, description="whether a Lease makes one of several replicas the active one")
+    leader_election: bool = Field(True, description="whether to use a Lease to elect one replica as the leader")
     rings_per_second: float = Field(
         50.0, ge=1, le=1000, description="the maximum number of signals sent to Temporal per second"
     )
     cold_rings_per_second: float = Field(
-        10.0, ge=0.1, le=1000, description="the number of Ready orders signalled per second after a start"
+        10.0, ge=0.1, le=1000, description="the number of Ready orders signaled per second after startup"
     )
     ring_concurrency: int = Field(10, ge=1, le=200, description="the maximum number of signals in flight")
     resync_seconds: int = Field(
         86400,
         ge=0,
-        description="the period in which each Ready order is resynced once, to detect drift; 0 turns it off",
+        description="the interval at which each Ready order is resynced to detect drift; 0 disables periodic resyncs",
     )
-    backup: bool = Field(True, description="the worker's setting; after a change, a start reconciles every order")
+    backup: bool = Field(
+        True, description="the same value as for the worker; if it changes, the watcher signals every order at startup"
+    )
     planes_openbao_url: str | None = Field(
-        None, description="the worker's setting; after a change, a start reconciles every order"
+        None, description="the same value as for the worker; if it changes, the watcher signals every order at startup"
     )

@@ -46,7 +46,7 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
                     await target.close()
             except (ClusterError, BadKubeconfig) as error:
                 obstacles.append(
-                    f"whether cluster {name} has orders is not known ({error}): fix its registration or the connection."
+                    f"cannot check cluster {name} for orders ({error}): fix its registration or the connection."
                     ' If the cluster is permanently gone, see "Retire a cluster" in docs/how-to/target-clusters.md'
                 )
     finally:
@@ -69,20 +69,20 @@ async def _obstacles_on(cluster: Cluster, namespaces: Sequence[str | None]) -> l
             names += [f"{order['metadata']['namespace']}/{order['metadata']['name']}" for order in listed["items"]]
         if names:
             more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
-            obstacles.append(f"{kind.kind} {', '.join(names[:_NAMED])}{more} {where}: delete what is ordered first")
+            obstacles.append(f"{kind.kind} {', '.join(names[:_NAMED])}{more} {where} must be deleted first")
     return obstacles
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Prints the orders that prevent an uninstall. Returns 1 if there are any or a cluster cannot be read, else 0."""
-    purpose = "Exits with 1 while any cluster has orders. It changes nothing."
+    purpose = "Read-only check before an uninstall. Exits with 1 if any cluster has orders."
     settings = start.configure(WatcherSettings, argv, "python -m watcher.uninstall", purpose)
     try:
         obstacles = asyncio.run(orders_left(settings))
     except (BadKubeconfig, ClusterError) as error:
         obstacles = [str(error)]
     if obstacles:
-        print("c5c3-orders stays: without it, orders cannot be deleted.", *obstacles, sep="\n", file=sys.stderr)
+        print("Uninstall blocked: orders cannot be deleted without c5c3-orders.", *obstacles, sep="\n", file=sys.stderr)
     return 1 if obstacles else 0
 
 

@@ -46,14 +46,14 @@ async def check_cluster(
     if missing := await _unserved(cluster, needed, settings.operator_namespace):
         command = install_command(settings.serve_planes or "NAMESPACE", settings.operator_namespace)
         raise CannotStart(
-            f"the management cluster does not serve {missing}: install the CustomResourceDefinitions of deploy/crds for"
-            " our kinds and K-ORC's with K-ORC. ControlPlane's comes with the chart's planes.serve, or with"
+            f"the management cluster has no CRD for {missing}: install the order CRDs from deploy/crds, and K-ORC's"
+            " CRDs with K-ORC. To install the ControlPlane CRD, set planes.serve in the Helm chart, or run"
             f" `{command}`"
         )
     known = (*needed, KORC_REGION)  # endpoints do without regions
     others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in known]
     if missing := await _unserved(cluster, others, settings.operator_namespace):
-        _log.info("the management cluster does not serve %s: orders that need them will report it", missing)
+        _log.info("the management cluster has no CRD for %s: orders that need these kinds will report it", missing)
     if not settings.serve_beside_reference:
         await _check_alone(cluster, settings.reference_namespace)
 
@@ -68,7 +68,9 @@ async def _wait_for_cluster(cluster: Cluster, settings: WorkerSettings, patience
         if error.status == 403:
             raise _forbidden(LEASE, error) from None
         if error.status == 401:
-            raise CannotStart(f"the management cluster rejects the login (401): check {where}") from None
+            raise CannotStart(
+                f"the management cluster rejected the worker's credentials (401): check {where}"
+            ) from None
         raise CannotStart(f"the management cluster cannot be used: {error}; check {where}") from None
 
 
@@ -87,7 +89,7 @@ async def _unserved(cluster: Cluster, kinds: Sequence[Kind], namespace: str) -> 
 
 
 def _forbidden(kind: Kind, error: ClusterError) -> CannotStart:
-    where = "bind the roles of deploy/rbac to the worker's identity"
+    where = "bind the roles in deploy/rbac to the worker's identity"
     return CannotStart(f"no permission to read {kind.plural}.{kind.group}: {where} ({error})")
 
 
@@ -96,9 +98,9 @@ async def _check_alone(cluster: Cluster, namespace: str) -> None:
     holder, renewed = await renewal(cluster, namespace, REFERENCE_LEASE)
     if renewed:
         raise CannotStart(
-            f"CobaltCore is running: {holder} renews the Lease {namespace}/{REFERENCE_LEASE}, and two"
-            " writers would fight over every status. Scale it to zero, or set C5C3_SERVE_BESIDE_REFERENCE=true if it"
-            " serves other kinds only"
+            f"CobaltCore is running: {holder} is renewing the Lease {namespace}/{REFERENCE_LEASE}, and the two"
+            " operators would overwrite each other's status updates. Scale CobaltCore to zero, or set"
+            " C5C3_SERVE_BESIDE_REFERENCE=true if it only manages other kinds"
         )
 
 
@@ -109,8 +111,9 @@ async def wait_for_end_of_run(cluster: Cluster, settings: WorkerSettings, waitin
     """
     lease = f"{settings.operator_namespace}/{WATCHER_LEASE}"
     why = (
-        f"the Lease {lease} names a `c5c3-orders run`, which has its own Temporal: stop that, and our watcher takes the"
-        " Lease. If the watcher has C5C3_LEADER_ELECTION=false, delete the Lease"
+        f"the Lease {lease} belongs to a `c5c3-orders run` process, which has its own Temporal server: stop that"
+        " process so that this installation's watcher can acquire the Lease. If the watcher has"
+        " C5C3_LEADER_ELECTION=false, delete the Lease"
     )
     read = partial(installation.read, cluster, settings.operator_namespace)
     for attempt in itertools.count():
@@ -132,7 +135,7 @@ async def renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, boo
     holder = str(first.get("holderIdentity") or "")
     if not holder:
         return "", False
-    _log.info("checking whether %s renews the Lease %s/%s", holder, namespace, name)
+    _log.info("checking whether %s is renewing the Lease %s/%s", holder, namespace, name)
     end = asyncio.get_running_loop().time() + _RENEWED_WITHIN
     while asyncio.get_running_loop().time() < end:
         await asyncio.sleep(_POLL_SECONDS)

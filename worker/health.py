@@ -34,7 +34,7 @@ _QUEUES = {
 }
 
 _polling = metrics.get_meter("c5c3.worker").create_gauge(
-    "c5c3_worker_polling", description="Whether Temporal has lately seen this worker poll"
+    "c5c3_worker_polling", description="Whether Temporal has recently seen this worker poll"
 )
 
 Why = Callable[[], Awaitable[str]]
@@ -47,7 +47,7 @@ class Polling:
     def __init__(self, worker: Worker, identity: str) -> None:
         self._worker = worker
         self._identity = identity
-        self._answer = "not asked yet"
+        self._answer = "not checked yet"
         self._until = 0.0
 
     async def why_not_ready(self) -> str:
@@ -64,7 +64,7 @@ class Polling:
             # A call's own timeout does not cover connecting, which hangs while packets are dropped.
             answers = await asyncio.wait_for(asyncio.gather(*questions), _ANSWER_SECONDS)
         except TimeoutError:
-            return f"Temporal does not list its pollers: no answer within {_ANSWER_SECONDS} s"
+            return f"cannot list the task queue's pollers in Temporal: no response within {_ANSWER_SECONDS} s"
         return next((why for why in answers if why), "")
 
     async def _ask_about(self, queue_type: str, queue: TaskQueueType.ValueType) -> str:
@@ -77,7 +77,7 @@ class Polling:
         try:
             answer = await client.workflow_service.describe_task_queue(request, timeout=timedelta(seconds=3))
         except RPCError as error:
-            return f"Temporal does not list its pollers: {error.message}"
+            return f"cannot list the task queue's pollers in Temporal: {error.message}"
         if self._is_listed_in(answer.pollers):
             return ""
         # That answer covers one partition of the task queue. The mode that covers all is deprecated, so it is second.
@@ -93,7 +93,7 @@ class Polling:
             answer = await client.workflow_service.describe_task_queue(request, timeout=timedelta(seconds=1.5))
             if any(self._is_listed_in(version.types_info[queue].pollers) for version in answer.versions_info.values()):
                 return ""
-        return f"Temporal has not seen this worker poll for {queue_type} tasks on {self._worker.task_queue} lately"
+        return f"Temporal has not seen this worker poll for {queue_type} tasks on {self._worker.task_queue} recently"
 
     def _is_listed_in(self, pollers: Iterable[PollerInfo]) -> bool:
         oldest = datetime.now(UTC) - RECENT

@@ -56,7 +56,7 @@ async def _run(settings: WorkerSettings, registry: Registry) -> int:
         _log.critical("%s", error)
         return 1
     except RPCError as error:
-        _log.critical("Temporal at %s stopped answering: %s", settings.temporal_address, error.message)
+        _log.critical("Temporal at %s stopped responding: %s", settings.temporal_address, error.message)
         return 1
     except Exception:
         _log.critical("the worker failed", exc_info=True)
@@ -152,7 +152,7 @@ def _exit_after(seconds: float) -> None:
     """Starts a timer thread that ends the process, in case a step ignores its cancellation."""
 
     def leave() -> None:
-        _log.critical("steps did not end within %g s: leaving without them, Temporal starts them again", seconds)
+        _log.critical("steps did not finish within %g s: exiting anyway, Temporal will retry them", seconds)
         os._exit(1)
 
     timer = threading.Timer(seconds, leave)

@@ -37,7 +37,7 @@ async def follow(client: Callable[[], Client], deployment: str, build: str) -> N
             if error.status == RPCStatusCode.NOT_FOUND:
                 continue
             level = logging.WARNING
-            message = "Temporal does not report which worker version is current just now"
+            message = "temporarily unable to get the current worker version from Temporal"
         if message != logged:
             _log.log(level, "%s", message)
             logged = message
@@ -54,16 +54,16 @@ async def _routing(client: Client, deployment: str, build: str, served: bool) ->
     routing = answer.worker_deployment_info.routing_config
     mine = f"version {build} of worker deployment {deployment}"
     if routing.current_deployment_version.build_id == build:
-        return logging.INFO, f"{mine} is current: it gets every order that no other one is ramping for"
+        return logging.INFO, f"{mine} is current: it receives all orders that are not routed to a ramping version"
     if routing.ramping_deployment_version.build_id == build:
-        return logging.INFO, f"{mine} is ramping: it gets {routing.ramping_version_percentage:g} % of the orders"
+        return logging.INFO, f"{mine} is ramping: it receives {routing.ramping_version_percentage:g}% of the orders"
     current = routing.current_deployment_version.build_id
-    instead = f"version {current} is" if current else "workers without a version are"
+    instead = f"version {current} is" if current else "unversioned workers are"
     if served:
-        return logging.INFO, f"{mine} gets no more orders: {instead} current"
+        return logging.INFO, f"{mine} no longer receives orders: {instead} current"
     where = f"--address {client.service_client.config.target_host} --namespace {client.namespace}"
     return logging.WARNING, (
-        f"{mine} gets no orders, because {instead} current: run"
+        f"{mine} receives no orders, because {instead} current: run"
         f" `temporal worker deployment set-current-version {where} --deployment-name {deployment} --build-id {build}`"
-        " unless a worker controller does"
+        " unless a worker controller manages the versions"
     )

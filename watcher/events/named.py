@@ -43,7 +43,7 @@ async def _remember(stream: Stream, handler: EventHandler, namespace: str, name:
     try:
         listed = await stream.cluster.list(SECRET, namespace, name=name, metadata_only=True)
     except ClusterError as error:
-        _log.debug("Secret %s/%s stays out of the checkpoint: %s", namespace, name, error)
+        _log.debug("Secret %s/%s is omitted from the checkpoint: %s", namespace, name, error)
         return
     for body in listed["items"]:
         handler.remember(body)

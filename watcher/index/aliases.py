@@ -80,7 +80,8 @@ class Names:
         if (cluster, served) not in self._reported:
             self._reported.add((cluster, served))
             _log.warning(
-                "clusters %s and %s are the same: its orders are served as those of %s, which was registered first."
-                " Keep the name that the ControlPlanes assign, check that its registration covers all namespaces, and"
-                " delete the Secret that registers the other name", served, cluster, served,
+                "clusters %s and %s are the same cluster: its orders are reconciled under the name %s, which was"
+                " registered first. Keep the name used in the ControlPlanes' namespace assignments, check that its"
+                " registration covers all namespaces, and delete the Secret that registers the other name",
+                served, cluster, served,
             )  # fmt: skip

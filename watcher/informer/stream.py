@@ -142,7 +142,7 @@ class Stream:
             except ClusterError as error:
                 if error.status == 410:
                     self._version = ""
-                    _log.info("%s: the last received version is too old; listing again", self)
+                    _log.info("%s: the last received resourceVersion is too old; listing again", self)
                 elif error.reason == SILENT:
                     self._version = ""  # happens about every minute for a quiet kind
                     _log.debug("%s: nothing received for %g s; listing again", self, self._pace.silence)
@@ -150,7 +150,7 @@ class Stream:
                     self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
             except Exception as error:  # one cluster's malformed response must not end the other streams
                 self._version = ""
-                self._log_trouble(f"{self}: its answer cannot be read; listing again ({error!r:.200})", "unreadable")
+                self._log_trouble(f"{self}: cannot parse the response; listing again ({error!r:.200})", "unreadable")
             metrics.RECONNECTS.add(1, self._metric_labels)
             if time.monotonic() - began >= self._pace.lived_long:
                 self._trouble.failures = 0
@@ -170,7 +170,7 @@ class Stream:
                 page = await anext(pages)
             version = page["metadata"].get("resourceVersion")
             if not version:
-                text = "the list carries no resourceVersion"
+                text = "the list has no resourceVersion"
                 raise ClusterError(f"listing {self.kind.plural}", 0, "NoVersion", text)
             ends = not page["metadata"].get("continue")
             if ends:
@@ -222,17 +222,18 @@ class Stream:
             self.served = False
         self._on_served(False)
         self.answered.set()
-        sentence = f"{self}: this kind is not served; asking again every minute ({error})"
+        sentence = f"{self}: the CRD is not installed; retrying every minute ({error})"
         self._log_trouble(sentence, "unserved", level)
 
     def _sentence(self, error: ClusterError) -> str:
         if error.status == 403:
             return (
-                f"{self}: not allowed. Grant list and watch on {self.kind.plural}"
-                f"{'.' + self.kind.group if self.kind.group else ''} to the watcher's identity there ({error})"
+                f"{self}: permission denied. Grant list and watch on"
+                f" {self.kind.plural}{'.' + self.kind.group if self.kind.group else ''} to the watcher's identity on"
+                f" that cluster ({error})"
             )
         if error.status == 401:
-            return f"{self}: the cluster does not accept our credentials; renew them ({error})"
+            return f"{self}: the cluster rejected the watcher's credentials; renew them ({error})"
         return f"{self}: {error}"
 
     def _log_trouble(self, sentence: str, sort: str, level: int = logging.WARNING) -> None:

@@ -96,7 +96,7 @@ class Checkpoint:
                     await self._save(ref for ref in self._index if ref not in unsignalled)
                     saved = state
                 except ClusterError as error:
-                    _log.warning("the checkpoint is not stored, retrying in a minute: %s", error)
+                    _log.warning("cannot save the checkpoint, retrying in a minute: %s", error)
             await asyncio.sleep(SAVE_SECONDS)
 
     async def _save(self, orders: Iterable[OrderRef]) -> None:

@@ -72,7 +72,7 @@ class Recovery:
                             self._queue.enqueue([ref])
                 pause = 0.5
             except NotAccepted as error:
-                _log.warning("the open runs cannot be listed yet: %s", error)
+                _log.warning("cannot list running workflows, retrying: %s", error)
                 for first_list in lists:
                     self._first_lists.put_nowait(first_list)
                 await asyncio.sleep(pause * random.uniform(0.5, 1))
@@ -87,7 +87,7 @@ class Recovery:
                 stopped = [ref for ref in await self._signaller.stopped_runs() if ref in self._index]
             except NotAccepted as error:
                 level = logging.DEBUG if was_failing else logging.WARNING
-                _log.log(level, "cancelled and terminated runs cannot be listed: %s", error)
+                _log.log(level, "cannot list canceled and terminated workflows: %s", error)
                 was_failing = True
                 continue
             # Temporal may have lost runs during a failure, or have been replaced between two queries.
@@ -95,7 +95,7 @@ class Recovery:
                 self.search_soon()
             was_failing = False
             if stopped:
-                text = "signalling %d orders whose run was cancelled or terminated, %s first. To stop one, pause it"
+                text = "restarting %d canceled or terminated workflows, including %s. To stop an order, pause it"
                 _log.info(text, len(stopped), stopped[0].workflow_id)
                 self._queue.enqueue(stopped)
 
@@ -124,7 +124,11 @@ class Recovery:
             await asyncio.sleep(CONFIRMED_SECONDS)
             missing &= await self._without_run({ref.kind for ref in missing}, may_count=False)
             if runless := sorted((ref for ref in missing if ref in self._index), key=lambda ref: ref.workflow_id):
-                _log.warning("%d orders have no run and are signalled, %s first", len(runless), runless[0].workflow_id)
+                _log.warning(
+                    "starting workflows for %d orders that have none, including %s",
+                    len(runless),
+                    runless[0].workflow_id,
+                )
                 self._queue.add_to_backlog([ref for ref in runless if not self._index.is_ready(ref)], runless)
 
     async def _without_run(self, kinds: Iterable[str], *, may_count: bool) -> set[OrderRef]:
@@ -139,5 +143,5 @@ class Recovery:
             try:
                 missing |= orders - {ref async for ref in self._signaller.open_runs(kind)}
             except NotAccepted as error:
-                _log.warning("the open runs of %s cannot be listed: %s", kind, error)
+                _log.warning("cannot list running %s workflows: %s", kind, error)
         return missing

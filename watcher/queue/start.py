@@ -89,7 +89,7 @@ class Start:
         self._listing.discard(cluster)
         own = [stream for stream in streams if stream.cluster.name == cluster]
         _log.info(
-            "watching %s: %d of %d kinds are served there, listed in %.1f s; %d of %d Ready orders are to be checked",
+            "watching %s: %d of %d kinds are installed, listed in %.1f s; %d of %d Ready orders will be checked",
             cluster_name(cluster), sum(stream.served is True for stream in own), len(own), time.monotonic() - began,
             signalled, orders,
         )  # fmt: skip

@@ -38,7 +38,7 @@ class Stranded:
             try:
                 await self._search_and_move(seconds)
             except NotAccepted as error:
-                _log.log(level, "the runs on other task queues cannot be checked, retrying: %s", error)
+                _log.log(level, "cannot check for workflows on other task queues, retrying: %s", error)
                 level = logging.DEBUG
                 await asyncio.sleep(10)
             else:
@@ -53,7 +53,10 @@ class Stranded:
         next_search = time.monotonic() + seconds
         stranded = set(await self._signaller.stranded_runs())
         if stranded:
-            _log.warning("%d runs are on another task queue: those of our orders are started again", len(stranded))
+            _log.warning(
+                "%d workflows are on another task queue: restarting those that belong to this installation's orders",
+                len(stranded),
+            )
         while stranded and time.monotonic() < next_search:
             # Orders that are not Ready go first, because somebody is waiting for them.
             ours = sorted((ref for ref in stranded if ref in self._index), key=self._index.is_ready)

@@ -57,7 +57,7 @@ class StuckRuns:
             try:
                 await self._search_and_restart()
             except NotAccepted as error:
-                _log.log(level, "stuck runs cannot be restarted, retrying: %s", error)
+                _log.log(level, "cannot restart stuck workflows, retrying: %s", error)
                 level = logging.DEBUG
             else:
                 level = logging.WARNING
@@ -72,7 +72,7 @@ class StuckRuns:
             if cause := await self._signaller.end_stuck_run(ref):
                 pause = _FIRST_PAUSE if last is None else min(_LONGEST_PAUSE, 2 * last.pause)
                 self._restarts[ref] = _Restart(time.monotonic(), pause)
-                _log.warning("restarting the run %s, because %s", ref.workflow_id, cause)
+                _log.warning("restarting workflow %s, because %s", ref.workflow_id, cause)
                 metrics.RESTARTS.add(1, {"kind": ref.kind})
                 self._signal(ref)
                 await asyncio.sleep(1 / _PER_SECOND)

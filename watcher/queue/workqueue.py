@@ -219,7 +219,7 @@ class WorkQueue:
             is_repeated = str(error) == self._last_error
             self._last_error = str(error)
         level = logging.DEBUG if is_repeated else logging.WARNING
-        text = "the signal for %s was not accepted and is retried: %s"
+        text = "the signal for %s was not accepted and will be retried: %s"
         _log.log(level, text, ref.workflow_id, error, extra={"order": ref.workflow_id})
 
     def _record_accepted(self, outcome: str) -> None:
@@ -228,7 +228,7 @@ class WorkQueue:
         if not self._last_error:
             return
         self._last_error = ""
-        _log.info("Temporal accepts signals again; %d were kept", len(self._pending))
+        _log.info("Temporal accepts signals again; %d are pending", len(self._pending))
         for ref, signal in self._pending.items():
             # The outage is over, so its signals need not wait for the end of their backoff.
             if signal.attempts and not signal.alone:

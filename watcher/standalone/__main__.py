@@ -9,9 +9,9 @@ from watcher.standalone.settings import RunOptions, RunSettings, add_options, dr
 from worker.runtime import start
 
 _PURPOSE = """\
-Serve the orders of a cluster. This runs the worker, the watcher, and a
-Temporal of their own, which is the program `temporal` on the PATH. Temporal
-listens on 127.0.0.1 without a login, and keeps its histories in memory.
+Run the operator: the worker, the watcher and a built-in Temporal server.
+Requires the `temporal` CLI on the PATH. Temporal listens on 127.0.0.1 without
+authentication, and keeps workflow histories in memory.
 
 c5c3-orders run --serve my-cloud --no-backup"""
 _SETTINGS = """\

@@ -39,12 +39,12 @@ async def check_prepared(
             missing.append(f"the namespace {namespace}")
     orders = [kind for kind in registry.definitions() if kind != CONTROL_PLANE]
     if any([await _lacks_crd(cluster, kind, namespace) for kind in orders]):
-        missing.append("the definitions of the orders")
+        missing.append("the order CRDs")
     if await _lacks_crd(cluster, CONTROL_PLANE, namespace):
-        missing.append("the definition of ControlPlane")
+        missing.append("the ControlPlane CRD")
     if missing:
         command = install_command(settings.serve_planes or "NAMESPACE", namespace, cluster_options)
-        raise CannotStart(f"the cluster lacks {', '.join(missing)}. Run: {command}")
+        raise CannotStart(f"the cluster is missing {', '.join(missing)}. Run: {command}")
 
 
 async def _wait_for_cluster(cluster: Cluster, namespace: str) -> None:
@@ -54,7 +54,7 @@ async def _wait_for_cluster(cluster: Cluster, namespace: str) -> None:
     except ClusterError as error:
         if error.status == 403:
             raise CannotStart(
-                f"this login lacks rights ({error}): use a cluster administrator's, or one with the roles of"
+                f"permission denied ({error}): use cluster-admin credentials, or an identity with the roles in"
                 f" {FILES}/deploy/rbac"
             ) from None
         raise CannotStart(f"the cluster cannot be used ({error}): check --kubeconfig and --context") from None
@@ -91,13 +91,13 @@ class OtherInstallations:
             namespace = lease["metadata"]["namespace"]
             if not Installation.of(lease).is_run and not take_over:
                 raise CannotStart(
-                    f"{beside_external_message(lease)}. If that installation is gone for good, delete its Lease"
+                    f"{beside_external_message(lease)}. If that installation was permanently removed, delete its Lease"
                 )
             holder, renewed = await renewal(self._cluster, namespace, NAME)
             if renewed:
                 raise CannotStart(
-                    f"{holder} serves the orders and renews the Lease {namespace}/{NAME}: stop it, or set"
-                    f" C5C3_OPERATOR_NAMESPACE={namespace} to wait for it"
+                    f"{holder} is already reconciling the orders and renewing the Lease {namespace}/{NAME}: stop it,"
+                    f" or set C5C3_OPERATOR_NAMESPACE={namespace} to wait for it"
                 )
             self._stopped.add(lease["metadata"]["resourceVersion"])
 
@@ -121,7 +121,7 @@ class OtherInstallations:
         except ClusterError as error:
             if error.status != 403:
                 raise
-            _log.warning("without the right to list leases, an installation in another namespace is not noticed")
+            _log.warning("no permission to list leases: cannot detect installations in other namespaces")
             self._may_list = False
             return []
         return [lease for lease in leases if lease["metadata"]["namespace"] != self._namespace]

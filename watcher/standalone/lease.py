@@ -51,8 +51,8 @@ class SoleLeader(Leader):
                 break
             if self._error and not self._error.transient:
                 raise CannotStart(
-                    f"{self._where} cannot be taken ({self._error}): `run` needs get, create and update on leases in"
-                    " that namespace, which must exist"
+                    f"{self._where} cannot be acquired ({self._error}): `run` needs get, create and update on leases"
+                    " in that namespace, which must exist"
                 )
             self.has_waited = True
             waiting(self._why_waiting())
@@ -89,7 +89,7 @@ class SoleLeader(Leader):
         if self._previous is None or self._is_failing:
             return f"waiting for {self._where}"
         if Installation.of(self._previous).is_run:
-            return f"waiting for {self._where}, which another run holds: {self._holder}"
+            return f"waiting for {self._where}, which is held by another `c5c3-orders run`: {self._holder}"
         return f"waiting for {self._where}, which {self._holder} holds: stop that installation's watchers and workers"
 
     def _may_create(self) -> bool:
@@ -132,9 +132,9 @@ def seconds_asleep() -> float:
 def beside_external_message(lease: Object) -> str:
     """Returns why `run` does not start beside this Lease's installation, which has an external Temporal."""
     address = Installation.of(lease).temporal_address
-    temporal = f"the Temporal at {address}" if address else "an external Temporal"
+    temporal = f"the Temporal server at {address}" if address else "an external Temporal"
     return (
         f"the Lease {lease['metadata']['namespace']}/{NAME} belongs to an installation with {temporal}, whose workers"
-        " may be serving the orders. To replace it, stop its workers and watchers, and start with --take-over (in the"
-        " chart: standalone.takeOver=true)"
+        " may still be reconciling the orders. To replace it, stop its workers and watchers, and start with"
+        " --take-over (in the chart: standalone.takeOver=true)"
     )

@@ -20,8 +20,9 @@ async def warnings(cluster: Cluster, settings: WorkerSettings) -> list[str]:
             found.append(text)
         if settings.backup and not settings.planes_openbao_url and not await _has_store(cluster):
             found.append(
-                "no user or application credential can be delivered, because their backup needs OpenBao and the cluster"
-                " has no secret store. Add --no-backup (in the chart: backup.enabled=false), or prepare OpenBao"
+                "passwords and application credentials cannot be delivered, because their backup requires OpenBao and"
+                " the cluster has no secret store. Add --no-backup (in the chart: backup.enabled=false), or set up"
+                " OpenBao"
             )
     with suppress(ClusterError):
         if await cluster.group_lacks(KORC_ROLE_ASSIGNMENT):
@@ -35,13 +36,13 @@ def _unserved_planes(planes: list[Object], settings: WorkerSettings) -> str:
     silent = [plane for plane in planes if is_servable(plane) and not conditions_of(plane)]
     if namespaces := sorted({plane["metadata"]["namespace"] for plane in silent} - settings.plane_namespaces):
         return (
-            f"no order of the ControlPlanes in {', '.join(namespaces)} can be served. Add --serve"
-            f" {','.join(namespaces)} (in the chart: planes.serve)"
+            f"the operator does not manage the ControlPlanes in {', '.join(namespaces)}, so their orders cannot be"
+            f" provisioned. Add --serve {','.join(namespaces)} (in the chart: planes.serve)"
         )
     if not planes and not settings.serve_planes:
         return (
-            "no order can be served, because no namespace is served. Add --serve NAMESPACE (in the chart: planes.serve)"
-            " with the namespace for your ControlPlane"
+            "orders cannot be provisioned, because no ControlPlane namespace is configured. Add --serve NAMESPACE (in"
+            " the chart: planes.serve) with the namespace for your ControlPlane"
         )
     return ""
 

@@ -57,7 +57,10 @@ def run(settings: RunSettings, options: RunOptions) -> NoReturn:
     if sys.stderr.isatty():
         providers.log_as_text()
     if options.ignored:
-        _log.warning("ignoring %s: `run` has its own Temporal and always takes the Lease", ", ".join(options.ignored))
+        _log.warning(
+            "ignoring %s: `run` uses a built-in Temporal server and always uses leader election",
+            ", ".join(options.ignored),
+        )
     uvloop.run(_Run(settings, options, telemetry).until_exit())
     raise AssertionError("until_exit ends the process")
 
@@ -104,7 +107,7 @@ class _Run:
         # Each part has its own client, so that a Retry-After for one does not stop the others. All are made now,
         # because the kubeconfig's current context may change during the wait for the Lease.
         for_worker, for_watcher, for_lease = [await self._connect() for _ in range(3)]
-        _log.info("the cluster is %s", for_worker.connection.transport.server)
+        _log.info("using the cluster at %s", for_worker.connection.transport.server)
         cluster_options = kubeconfig.options(self._options.kubeconfig or settings.kubeconfig, self._options.context)
         await check_prepared(for_worker, settings, self._registry(planes=True), cluster_options)
         for warning in await outlook.warnings(for_worker, settings):
@@ -135,7 +138,7 @@ class _Run:
         if self._server.ui:
             _log.info("Temporal is at %s, and its UI at %s", self._server.address, self._server.ui)
         else:
-            _log.info("Temporal is at %s, and its UI is off", self._server.address)
+            _log.info("Temporal is at %s, and its UI is disabled", self._server.address)
         return Clusters(for_worker, settings.clusters_namespace)
 
     async def _take_lease(self, cluster: Cluster) -> SoleLeader:
@@ -152,13 +155,13 @@ class _Run:
         self._start_part(leader.keep())
         self._start_part(others.started())
         if seconds := leader.seconds_until_alone():
-            self._report_step(f"waiting {seconds:.0f} s for the last steps of the replaced installation")
+            self._report_step(f"waiting {seconds:.0f} s for the previous installation's activities to finish")
             await asyncio.sleep(seconds)
         return leader
 
     async def _watch(self, cluster: Cluster, signaller: TemporalSignaller, registry: Registry, temporal_id: str) -> str:
         await watcher.lead(cluster, signaller, self._settings, registry, self._watcher_health, temporal_id)
-        return "the watcher has ended"
+        return "the watcher exited"
 
     async def _serve(self, clusters: Clusters) -> None:
         """Runs the worker until a requested stop."""
@@ -190,7 +193,7 @@ class _Run:
 
         async def followed(ended: Awaitable[str]) -> None:
             try:
-                _log.critical("%s, so all parts end. No order is served until `run` is started again", await ended)
+                _log.critical("%s; shutting down. Orders are not reconciled until `run` is restarted", await ended)
             except Exception as error:
                 _report(error)
             self._fail()
@@ -204,7 +207,7 @@ class _Run:
 
     def _request_stop(self) -> None:
         if self._stop.is_set():
-            _log.critical("second request to stop: leaving without the running steps, the next start repeats them")
+            _log.critical("second stop request: exiting immediately; unfinished steps are retried at the next start")
             self._fail()
         self._stop.set()
 
@@ -244,4 +247,4 @@ def _report(error: Exception) -> None:
     if isinstance(error, _EXPECTED):
         _log.critical("%s", error)
     else:
-        _log.critical("a part has failed; this is a defect", exc_info=error)
+        _log.critical("a component failed; this is a bug", exc_info=error)

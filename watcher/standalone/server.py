@@ -42,8 +42,7 @@ _GUARD = ("/bin/sh", "-c", "read line; kill -s KILL 0")
 _START_SECONDS = 120
 _NO_NEWS = "--ui-disable-news-fetch"
 _GET_IT = (
-    "install Temporal's command line (https://docs.temporal.io/cli, or conda-forge's temporalio-cli) and put it on"
-    " the PATH"
+    "install the Temporal CLI (https://docs.temporal.io/cli, or conda-forge's temporalio-cli) and put it on the PATH"
 )
 _CONFIGURATION = {
     "matching.enableFairness": "true",
@@ -64,7 +63,7 @@ def find_program() -> str:
     """Returns the path of `temporal`. Raises CannotStart."""
     program = shutil.which("temporal")
     if program is None:
-        raise CannotStart(f"there is no program `temporal` on the PATH: {_GET_IT}")
+        raise CannotStart(f"`temporal` was not found on the PATH: {_GET_IT}")
     return program
 
 
@@ -80,7 +79,7 @@ def choose_port(given: int | None, usual: int, option: str) -> int:
             cause = os.strerror(error.errno or 0)
             raise CannotStart(f"cannot listen on {HOST}:{given} ({cause}): change {option}") from None
     port = _try_port(0)
-    _log.warning("another program listens on %s:%d, so port %d is used instead", HOST, usual, port)
+    _log.warning("%s:%d is already in use, so port %d is used instead", HOST, usual, port)
     return port
 
 
@@ -135,7 +134,7 @@ class TemporalServer:
         await self._ended.wait()
         assert self._process is not None
         code = self._process.returncode
-        return f"Temporal was ended by signal {-code}" if code < 0 else f"Temporal ended with exit code {code}"
+        return f"Temporal was terminated by signal {-code}" if code < 0 else f"Temporal exited with code {code}"
 
     def kill(self) -> None:
         """Kills the server, which has nothing to save, and returns when its ports are free."""
@@ -192,7 +191,7 @@ async def fallen_silent(client: Client) -> str:
             async with asyncio.timeout(_ANSWER_SECONDS):
                 await client.count_workflows('WorkflowId = "none"')
             answered = time.monotonic()
-    return f"Temporal has not answered for {SILENT_SECONDS:g} s"
+    return f"Temporal has not responded for {SILENT_SECONDS:g} s"
 
 
 async def shorten_retention(client: Client) -> str:

@@ -49,13 +49,18 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="NAMESPACE",
         help="The namespace of your ControlPlane. Repeatable. Default: C5C3_SERVE_PLANES.",
     )
-    add("--no-backup", action="store_true", help="Deliver credentials without a backup, which would need OpenBao.")
+    add("--no-backup", action="store_true", help="Deliver credentials without backing them up to OpenBao.")
     add("--kubeconfig", type=Path, metavar="FILE", help="Default: C5C3_KUBECONFIG, KUBECONFIG, or ~/.kube/config.")
-    add("--context", metavar="NAME", help="The kubeconfig's context. Default: its current one.")
+    add("--context", metavar="NAME", help="The kubeconfig context. Default: the current context.")
     add("--take-over", action="store_true", help="Replace a stopped installation that has an external Temporal.")
     add("--port", type=port, help=f"Temporal's port, 0 for a free one. Default: {TEMPORAL_PORT} if that is free.")
-    add("--ui-port", type=port, metavar="PORT", help=f"The same for its UI. Default: {UI_PORT} if that is free.")
-    add("--no-ui", dest="ui", action="store_false", help="Do not start Temporal's UI, which has no login.")
+    add(
+        "--ui-port",
+        type=port,
+        metavar="PORT",
+        help=f"The UI's port, 0 for a free one. Default: {UI_PORT} if that is free.",
+    )
+    add("--no-ui", dest="ui", action="store_false", help="Do not start the Temporal UI, which has no authentication.")
 
 
 def take_settings(given: argparse.Namespace) -> dict[str, Any]:
@@ -72,7 +77,9 @@ def take_settings(given: argparse.Namespace) -> dict[str, Any]:
 def namespaces(text: str) -> str:
     """Checks one namespace, or several with commas between them."""
     if not all(saved.NAMESPACE.fullmatch(name.strip()) for name in text.split(",")):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a namespace. Give only the namespace, as in my-cloud")
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a namespace name. Specify only the namespace, such as my-cloud"
+        )
     return text
 
 

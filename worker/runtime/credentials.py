@@ -36,7 +36,9 @@ def read(settings: ConnectionSettings) -> TemporalCredentials:
         ca = _authority(settings.temporal_tls_ca)
         (cert, key) = _pair(settings)
     except OSError as error:
-        raise BadCredentials(f"{error.filename} cannot be read ({error.strerror}): mount the Secret with it") from None
+        raise BadCredentials(
+            f"{error.filename} cannot be read ({error.strerror}): mount the Secret that contains it"
+        ) from None
     domain = settings.temporal_tls_server_name
     if not (ca or cert or domain):
         return TemporalCredentials(api_key, settings.temporal_tls or api_key is not None)
@@ -50,7 +52,7 @@ def _api_key(settings: ConnectionSettings) -> str | None:
         return settings.api_key()
     except saved.Unreadable as error:
         source = settings.temporal_api_key_file or "C5C3_TEMPORAL_API_KEY"
-        raise BadCredentials(f"{source} {error}: put the API key there") from None
+        raise BadCredentials(f"{source} {error}: it must contain the API key") from None
 
 
 def _authority(file: Path | None) -> bytes | None:
@@ -60,7 +62,9 @@ def _authority(file: Path | None) -> bytes | None:
         content = saved.pem(file.read_bytes())
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=content.decode())
     except (ssl.SSLError, saved.Unreadable):
-        raise BadCredentials(f"C5C3_TEMPORAL_TLS_CA {file} holds no certificate: it is a PEM file with one") from None
+        raise BadCredentials(
+            f"C5C3_TEMPORAL_TLS_CA {file} contains no certificate: use a PEM file with the CA certificate"
+        ) from None
     return content
 
 
@@ -75,8 +79,8 @@ def _pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, Non
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
     except ssl.SSLError:
         raise BadCredentials(
-            f"C5C3_TEMPORAL_TLS_CERT {cert} and C5C3_TEMPORAL_TLS_KEY {key} are no certificate and its key:"
-            " they are PEM files of one pair"
+            f"C5C3_TEMPORAL_TLS_CERT {cert} and C5C3_TEMPORAL_TLS_KEY {key} are not a valid key pair: use PEM files"
+            " with a certificate and its private key"
         ) from None
     return pair
 
@@ -104,24 +108,21 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
     if "received fatal alert: " in error:
         alert = error.split("received fatal alert: ", 1)[1].split('"')[0]
         return (
-            f"{where} does not accept our client certificate ({alert}): set C5C3_TEMPORAL_TLS_CERT and"
-            " C5C3_TEMPORAL_TLS_KEY to a pair that it accepts"
+            f"{where} rejected the client certificate ({alert}): set C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY"
+            " to a pair that it accepts"
         )
     if "NotValidForName" in error:
         return (
-            f"the certificate of {where} is for another name: set C5C3_TEMPORAL_ADDRESS to a name in it, or"
-            " C5C3_TEMPORAL_TLS_SERVER_NAME"
+            f"the certificate of {where} does not match the host name: use a name from the certificate in"
+            " C5C3_TEMPORAL_ADDRESS or C5C3_TEMPORAL_TLS_SERVER_NAME"
         )
     if "InvalidCertificate(Expired" in error:
-        return f"the certificate of {where} has expired: renew it there"
+        return f"the certificate of {where} has expired: renew it on the server"
     if "InvalidCertificate(" in error:
         why = error.split("InvalidCertificate(", 1)[1].split(")")[0]
-        return (
-            f"the certificate of {where} is not accepted ({why}): set C5C3_TEMPORAL_TLS_CA to the PEM file of its"
-            " authority"
-        )
+        return f"the certificate of {where} failed verification ({why}): set C5C3_TEMPORAL_TLS_CA to its CA's PEM file"
     if "InvalidMessage(" in error:
-        return f"{where} does not speak TLS: unset C5C3_TEMPORAL_TLS and its files, or ask a port that does"
+        return f"{where} does not use TLS: unset C5C3_TEMPORAL_TLS and the TLS file settings, or connect to a TLS port"
     return None
 
 
@@ -130,5 +131,5 @@ def hint(failed: RPCError | RuntimeError, credentials: TemporalCredentials) -> s
     if "after connection" not in str(failed):
         return ""
     if not credentials.tls:
-        return " (if it speaks TLS, set C5C3_TEMPORAL_TLS=true)"
-    return " (if it asks for a client certificate, check C5C3_TEMPORAL_TLS_CERT)"
+        return " (if it uses TLS, set C5C3_TEMPORAL_TLS=true)"
+    return " (if it requires a client certificate, check C5C3_TEMPORAL_TLS_CERT)"

@@ -42,7 +42,7 @@ _LONGEST_PAUSE = 10.0
 _POLL_SECONDS = 30.0
 _NOT_OFFERED = frozenset({RPCStatusCode.UNIMPLEMENTED, RPCStatusCode.PERMISSION_DENIED})
 _CAUSES = {
-    r"CONNECT call failed with status: (\d+)": r"the proxy answered \1",
+    r"CONNECT call failed with status: (\d+)": r"the proxy returned \1",
     "dns error|failed to lookup": "the host name cannot be resolved",
     "TimedOut|Timeout|Elapsed": "timed out",
     "BrokenPipe|ConnectionReset|UnexpectedEof|IncompleteMessage|[Cc]losed": "the connection was closed",
@@ -111,8 +111,8 @@ async def connect(
                 raise TemporalUnusable(why) from None
             if not wait:
                 raise TemporalUnusable(
-                    f"Temporal at {settings.temporal_address} does not answer{route}{credentials.hint(error, login)}"
-                    f" ({_cause(error)}): is that its address?"
+                    f"Temporal at {settings.temporal_address} is unreachable{route}{credentials.hint(error, login)}"
+                    f" ({_cause(error)}): check the address"
                 ) from None
             _log.warning(
                 "waiting for Temporal at %s%s, retrying in %g s: %s",
@@ -211,7 +211,7 @@ async def _check_namespace(client: Client, settings: ConnectionSettings) -> None
         if error.status == RPCStatusCode.NOT_FOUND:
             raise TemporalUnusable(
                 f"Temporal at {settings.temporal_address} has no namespace {client.namespace!r}: set"
-                " C5C3_TEMPORAL_NAMESPACE to one it has, or run `temporal operator namespace create"
+                " C5C3_TEMPORAL_NAMESPACE to an existing namespace, or run `temporal operator namespace create"
                 f" --address {settings.temporal_address} --namespace {client.namespace}`"
             ) from None
         if error.status != RPCStatusCode.UNIMPLEMENTED:
@@ -225,7 +225,7 @@ def _proxy(address: str) -> HttpConnectProxyConfig | None:
     except proxies.BadProxy as error:
         raise TemporalUnusable(f"{error}, or list Temporal at {address} in NO_PROXY") from None
     except ValueError:
-        raise TemporalUnusable(f"C5C3_TEMPORAL_ADDRESS {address!r} has no valid host: write HOST:PORT") from None
+        raise TemporalUnusable(f"C5C3_TEMPORAL_ADDRESS {address!r} has no valid host: use HOST:PORT") from None
     if url is None:
         return None
     password = url.password or ""

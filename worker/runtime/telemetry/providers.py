@@ -79,7 +79,9 @@ def start(settings: ConnectionSettings, service: str, programs: Sequence[str] = 
     build = {"version": version(), "build_id": getattr(settings, "build_id", None) or version()}
     resource = Resource.create({"service.name": service, "service.version": build["version"]})
     meters = MeterProvider([_reader(registry)], resource=resource, shutdown_on_exit=False)
-    build_info = meters.get_meter("c5c3").create_gauge("c5c3_build_info", description="Which version runs")
+    build_info = meters.get_meter("c5c3").create_gauge(
+        "c5c3_build_info", description="Version and build ID of the running component"
+    )
     for program in programs or [service.removeprefix("c5c3-")]:
         build_info.set(1, {"program": program, **build})
     tracers = tracer_provider(settings.otlp_endpoint, resource)

@@ -40,11 +40,11 @@ class Spans(SpanExporter):
         result = self._exporter.export(spans)
         if result is not SpanExportResult.SUCCESS:
             if not self._lost:
-                what = "the collector at %s takes no traces, they are lost until it does: %.300s"
+                what = "the collector at %s is not accepting traces; dropping spans until it recovers: %.300s"
                 _log.warning(what, self._url, _exporter_log.message)
             self._lost += len(spans)
         elif self._lost:
-            _log.warning("the collector at %s takes traces again; %d spans were lost", self._url, self._lost)
+            _log.warning("the collector at %s is accepting traces again; %d spans were lost", self._url, self._lost)
             self._lost = 0
         return result
 
