@@ -1,6 +1,6 @@
 """`make dist`: builds the source distribution, the wheel and both charts.
 
-Packaging replaces the charts' symbolic links by their files. Helm is provided as for the local stack.
+Packaging replaces the charts' symbolic links with their targets. It uses the same Helm binary as the local stack.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def _run(*argv: str | Path, cwd: Path = ROOT) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m deploy.dist", description=__doc__)
-    parser.add_argument("folder", nargs="?", type=Path, default=Path("dist"), help="default: dist")
+    parser.add_argument("folder", nargs="?", type=Path, default=Path("dist"), help="output directory (default: dist)")
     parser.add_argument("--image-repository", default="", help="the packaged chart's default for image.repository")
     options = parser.parse_args()
     try:

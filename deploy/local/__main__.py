@@ -1,26 +1,27 @@
-"""`python -m deploy.local`: the real stack on this machine, from the command line.
+"""`python -m deploy.local`: manages a local stack of real servers.
 
-  up [--parts a,b]      bring it up; run it again to repair what broke
-  up --clustered        the same with several nodes of each system; the instance remembers that
-  down [--forget]       end it; --forget deletes its data, keys and logs
-  status                what runs, where, since when
-  logs PART [-f]        the part's log
-  kill PART             ends one part as a crash would
-  start PART            starts it again
-  env                   shell exports: eval "$(python -m deploy.local env)"
-  switchover [--lag S]  gives the plane's MariaDB another primary; its Service follows S seconds later
+  up [--parts a,b]      start the stack; run it again to repair failed parts
+  up --clustered        start several nodes of each system; the instance keeps this setting
+  down [--forget]       stop the stack; --forget deletes its data, keys and logs
+  status                show the state, age and ports of each part
+  logs PART [-f]        print the log of a part
+  kill PART             kill a part to simulate a crash
+  start PART            start a stopped part
+  env                   print shell exports: eval "$(python -m deploy.local env)"
+  switchover [--lag S]  switch the ControlPlane's MariaDB to another primary, and update its Service S seconds later
 
-Each takes --instance NAME (default: demo); instances run side by side. Everything is on 127.0.0.1 and in one folder,
-$C5C3_STACK_HOME or ~/.cache/c5c3-orders. To use existing services instead of starting them:
+Every command accepts --instance NAME (default: demo), and instances can run side by side.
+All servers listen on 127.0.0.1 and store their data in $C5C3_STACK_HOME or ~/.cache/c5c3-orders.
+To use existing services instead of starting them:
 
-  C5C3_STACK_KUBECONFIG, C5C3_STACK_TARGET_KUBECONFIG   files with admin rights on the two clusters
+  C5C3_STACK_KUBECONFIG, C5C3_STACK_TARGET_KUBECONFIG   admin kubeconfigs for the two clusters
   C5C3_STACK_TEMPORAL, C5C3_STACK_OPENBAO               addresses (host:port; https://host:port)
-  C5C3_STACK_OTLP                                       where worker and watcher send traces (http://host:port)
-  C5C3_STACK_WITHOUT=korc,cert-manager,…                parts that your own cluster has already
+  C5C3_STACK_OTLP                                       where the worker and watcher send traces (http://host:port)
+  C5C3_STACK_WITHOUT=korc,cert-manager,…                parts that your own cluster already has
 
-C5C3_STACK_TEMPORAL_SINCE=1.32 gives a new instance at least that version of Temporal's server.
-C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS name another K-ORC's program, and a file or folder with its CRDs.
-C5C3_STACK_MARIADB=replication or galera gives the plane of a new instance a MariaDB with several servers.
+C5C3_STACK_TEMPORAL_SINCE=1.32 sets the minimum Temporal server version for a new instance.
+C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS select a custom K-ORC binary, and a file or directory with its CRDs.
+C5C3_STACK_MARIADB=replication or galera gives the ControlPlane of a new instance a MariaDB with several servers.
 The instance keeps that K-ORC and that MariaDB until `down --forget`.
 """
 
@@ -50,7 +51,7 @@ async def _up(instance: str, parts: list[str] | None, *, clustered: bool) -> Sta
         if parts is None:
             await preflight.run(progress, here)
         found = await stack.up(instance, parts, progress)
-        progress.note(f"the core is up after {time.monotonic() - began:.1f} s")
+        progress.note(f"the core parts are up after {time.monotonic() - began:.1f} s")
         await stack.later(instance)
     print(f"{instance} is up after {time.monotonic() - began:.1f} s, in {found.folder}")
     return found
@@ -77,7 +78,7 @@ def _kill(instance: str, name: str) -> None:
     for process in victims:
         with suppress(psutil.NoSuchProcess):
             process.kill()
-    print(f"{name} is killed")
+    print(f"killed {name}")
 
 
 async def _start(instance: str, part: str) -> None:
@@ -104,15 +105,15 @@ def _switch_over(instance: str, lag: float) -> None:
     here = stack.existing(instance)
     servers = topology.of_plane(here)
     if servers is None:
-        raise PartError(f"the MariaDB of {instance} has one server: start a new instance with C5C3_STACK_MARIADB")
+        raise PartError(f"the MariaDB of {instance} has only one server: start a new instance with C5C3_STACK_MARIADB")
     try:
         print(f"{replicated.switch_over(here, servers)} is the primary", flush=True)
         time.sleep(max(lag, 0))
     except pymysql.MySQLError as error:
-        raise PartError(f"the switchover has failed: {error}. See `make status INSTANCE={instance}`") from None
+        raise PartError(f"the switchover failed: {error}. See `make status INSTANCE={instance}`") from None
     finally:
         servers.move_service(here)
-    print("the Service leads to it")
+    print("the Service now points to the new primary")
 
 
 def main() -> int:
@@ -164,7 +165,7 @@ def main() -> int:
         print(f"error: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        print("\ninterrupted: what runs stays up; `up` again goes on, `down` ends it", file=sys.stderr)
+        print("\ninterrupted: started parts keep running; run `up` to resume, or `down` to stop them", file=sys.stderr)
         return 130
     return 0
 

@@ -51,7 +51,7 @@ class Api:
         try:
             written = kubeconfig.stat().st_mtime_ns
         except OSError as error:
-            raise PartError(f"{kubeconfig} cannot be read ({error.strerror}): run up first") from None
+            raise PartError(f"{kubeconfig} cannot be read ({error.strerror}): run `up` first") from None
         self.server, self.ca, self.headers, self._pool = _login(kubeconfig, written)
         self._prefix = urlsplit(self.server).path.rstrip("/")
         self._seconds = seconds
@@ -67,7 +67,7 @@ class Api:
         try:
             answer = self._send(method, self._prefix + path, data, headers)
         except urllib3.exceptions.HTTPError as error:
-            raise ApiError(0, f"{self.server} does not answer: {error}") from None
+            raise ApiError(0, f"{self.server} is unreachable: {error}") from None
         try:
             found: Object = json.loads(answer.data)
         except ValueError:
@@ -151,7 +151,7 @@ def _login(kubeconfig: Path, _written: int) -> _Login:
             write_secret(pair, wanted)
         tls.load_cert_chain(pair)
     else:
-        raise PartError(f"{kubeconfig} has neither a token nor a client certificate: make one that does")
+        raise PartError(f"{kubeconfig} has neither a token nor a client certificate: use a kubeconfig with one of them")
     where = urlsplit(cluster["server"])
     pool = urllib3.HTTPSConnectionPool(where.hostname or "", where.port, maxsize=20, ssl_context=tls)
     return _Login(cluster["server"], ca, headers, pool)

@@ -15,7 +15,9 @@ from deploy.local.environment import INTERRUPTED
 from deploy.local.part import PartError, home
 from deploy.local.provide import debian
 
-_REMEDY = "install Python's modules venv and ensurepip (on Debian: python3-venv), or name another Python with PYTHON="
+_REMEDY = (
+    "install the Python modules venv and ensurepip (on Debian: python3-venv), or select another Python with PYTHON="
+)
 
 
 async def create(folder: Path) -> None:

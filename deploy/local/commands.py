@@ -46,13 +46,13 @@ async def run(
             process.kill()
         await process.wait()
         if isinstance(error, TimeoutError):
-            raise PartError(f"{Path(words[0]).name} did not end within {timeout:.0f} s; {remedy}") from error
+            raise PartError(f"{Path(words[0]).name} did not finish within {timeout:.0f} s; {remedy}") from error
         raise
     text = output.decode(errors="replace")
     if process.returncode:
-        last = " / ".join(line.strip() for line in text.strip().splitlines()[-3:]) or "it said nothing"
+        last = " / ".join(line.strip() for line in text.strip().splitlines()[-3:]) or "no output"
         remedy = "free some space and run this again" if FULL_DISK.search(text) else remedy
-        raise PartError(f"{Path(words[0]).name} failed with {process.returncode}: {last}; {remedy}")
+        raise PartError(f"{Path(words[0]).name} failed with exit code {process.returncode}: {last}; {remedy}")
     return text
 
 

@@ -16,8 +16,8 @@ from pathlib import Path
 
 UV = Path(__file__).parent / "uv.txt"
 UNLOCKED = Path(__file__).parents[1] / "image" / "unlocked.txt"
-REMEDY = "check the network, or set PIP_INDEX_URL to a package index that this machine reaches"
-INTERRUPTED = "interrupted; run this again: it goes on from here"
+REMEDY = "check the network, or set PIP_INDEX_URL to a package index that this machine can reach"
+INTERRUPTED = "interrupted; run this again to resume"
 FULL_DISK = re.compile("no space left|disk quota exceeded", re.IGNORECASE)
 
 
@@ -45,7 +45,7 @@ def _install(name: str, python: Path | str, *arguments: str) -> None:
         return
     if error := _run(*_pip(python), "--no-compile", *arguments):
         remedy = "free some space" if FULL_DISK.search(error) else REMEDY
-        raise OSError(f"{name} cannot be installed: {error}; {remedy}, and run this again: it goes on from here")
+        raise OSError(f"{name} cannot be installed: {error}; {remedy}, and run this again to resume")
 
 
 def write_command(folder: Path) -> None:
@@ -91,7 +91,7 @@ def _run(*argv: str) -> str | None:
     if done.returncode in (-signal.SIGINT, 128 + signal.SIGINT):  # pip must not take over after Ctrl-C
         raise InterruptedError(INTERRUPTED)
     if re.search(r"NewConnectionError|name resolution|dns error|error sending request|timed out", done.stdout):
-        return "the package index does not answer"
+        return "the package index is unreachable"
     return (done.stdout.strip().splitlines() or ["no output"])[-1]
 
 

@@ -35,7 +35,7 @@ async def alone(file: Path) -> AsyncIterator[int]:
                 break
             except BlockingIOError:
                 if attempt == 5:
-                    say("waits until another part or run has finished the same work")
+                    say("waiting for a lock held by another part or process")
                 await asyncio.sleep(0.1)
         yield descriptor
     finally:

@@ -27,7 +27,7 @@ class KeystoneError(Exception):
     """Keystone answered with an error; `status` is its HTTP status."""
 
     def __init__(self, method: str, path: str, status: int, message: str) -> None:
-        super().__init__(f"Keystone answered {status} to {method} {path}: {message}")
+        super().__init__(f"Keystone returned {status} for {method} {path}: {message}")
         self.status = status
 
 

@@ -58,7 +58,7 @@ def _apply(stack: Stack, cluster: str, objects: Sequence[Object], seconds: float
             except ApiError as error:
                 # The server may not see a new object yet, or may be restarting.
                 if error.code not in SOON or time.monotonic() > deadline:
-                    raise PartError(f"the {cluster} cluster refused {_title(one)}: {error}") from None
+                    raise PartError(f"the {cluster} cluster failed to apply {_title(one)}: {error}") from None
             time.sleep(0.1)
 
 
@@ -118,7 +118,7 @@ def _get(
     except ApiError as error:
         if error.code == 404:
             return None
-        raise PartError(f"the {cluster} cluster does not tell: {error}") from None
+        raise PartError(f"cannot read from the {cluster} cluster: {error}") from None
 
 
 async def patch(
@@ -135,7 +135,7 @@ async def patch(
             tail = f"/{subresource}" if subresource else ""
             return api.call("PATCH", path + tail, change, "application/merge-patch+json")
         except ApiError as error:
-            raise PartError(f"the {cluster} cluster refused a change of {resource} {name}: {error}") from None
+            raise PartError(f"the {cluster} cluster failed to patch {resource} {name}: {error}") from None
 
     return await asyncio.to_thread(send)
 
@@ -161,7 +161,8 @@ async def wait(
         if time.monotonic() > deadline:
             status = json.dumps((seen or {}).get("status", "no status")) if seen else "it does not exist"
             raise PartError(
-                f"{resource} {namespace or ''}/{name} was not as awaited after {seconds:.0f} s: {status[:800]}"
+                f"{resource} {namespace or ''}/{name} did not reach the expected state within {seconds:.0f} s:"
+                f" {status[:800]}"
             )
         await asyncio.sleep(0.15)
 

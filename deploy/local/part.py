@@ -112,8 +112,8 @@ def full_disk(home: Path, needed: int, settings: str = "C5C3_STACK_HOME") -> str
     if (free := shutil.disk_usage(home).free) >= needed:
         return ""
     return (
-        f"only {free >> 20} MB are free under {home}, and {needed >> 20} are needed;"
-        f" free some space, or point {settings} at a disk with more, and run this again"
+        f"only {free >> 20} MB are free under {home}, and {needed >> 20} MB are needed; free some space, or point"
+        f" {settings} at a disk with more space, and run this again"
     )
 
 

@@ -62,7 +62,7 @@ def choose(folder: Path, names: Sequence[str]) -> dict[str, int]:
     while len(unused) < len(missing):
         first = next(free_blocks, None)
         if first is None:
-            remedy = "end what listens there, or forget an instance"
+            remedy = "stop the processes that use them, or delete an instance with `down --forget`"
             raise PartError(f"no block of {SIZE} free ports between {FIRST} and {LAST}: {remedy}")
         unused += range(first, first + SIZE)
     ports = {**kept, **dict(zip(missing, unused, strict=False))}

@@ -104,7 +104,7 @@ async def _missing(base: Path, here: Stack | None) -> Missing:
     if missing.builds:
         if not await golang.find(base):
             missing.add(published.SOURCE if published.tool() else _PYPI, "go")
-        missing.quick["a first Go module"] = partial(programs.module_folder, base, "operators", programs.KORC)
+        missing.quick["K-ORC Go module"] = partial(programs.module_folder, base, "operators", programs.KORC)
     return missing
 
 
@@ -122,7 +122,7 @@ def _check_disk(base: Path, missing: Missing) -> None:
 
 
 def _announcement(base: Path, missing: Missing) -> str:
-    lines = [f"These programs are fetched or built once, and kept in {base}:", ""]
+    lines = [f"These components are fetched or built once, and cached in {base}:", ""]
     for source, names in missing.downloads.items():
         lines.append(f"  from {source + ':':14}{', '.join(names)}")
     if missing.builds:

@@ -128,7 +128,7 @@ def start(stack: Stack, part: str, process: Process) -> Note:
             )
         except OSError as error:
             raise PartError(
-                f"{part}: {process.argv[0]} cannot be started ({error.strerror}); delete it and run up again"
+                f"{part}: {process.argv[0]} cannot be started ({error.strerror}); delete it and run `up` again"
             ) from None
     child.returncode = 0  # it is not ours to wait for: no warning when this object is collected while the process lives
     note = Note(child.pid, mark, time.time(), digest(process))

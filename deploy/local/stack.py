@@ -55,7 +55,9 @@ class Status:
 def open_stack(instance: str = DEFAULT, *, clustered: bool = False) -> Stack:
     """The instance's folder and ports, made at the first call. An instance remembers that it is clustered."""
     if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", instance):
-        raise PartError(f"{instance!r} is no name for an instance: use small letters, digits and dashes, at most 32")
+        raise PartError(
+            f"{instance!r} is not a valid instance name: use at most 32 lowercase letters, digits and hyphens"
+        )
     base = home()
     folder = base / "instances" / instance
     make_folder(folder / "run")
@@ -70,10 +72,10 @@ def open_stack(instance: str = DEFAULT, *, clustered: bool = False) -> Stack:
 def _mark_as_clustered(stack: Stack) -> None:
     for system in ("TEMPORAL", "OPENBAO"):
         if external(system):
-            raise PartError(f"a clustered stack starts all its servers: unset C5C3_STACK_{system}")
+            raise PartError(f"a clustered stack cannot use external servers: unset C5C3_STACK_{system}")
     if not stack.is_clustered and (stack.folder / "logs").exists():
         raise PartError(
-            f"the instance {stack.instance} is not clustered: choose another INSTANCE, or start afresh with"
+            f"the instance {stack.instance} is not clustered: choose another INSTANCE, or start over with"
             f" `make down ARGS=--forget INSTANCE={stack.instance}`"
         )
     (stack.folder / CLUSTERED).touch()
@@ -83,8 +85,8 @@ def make_folder(folder: Path) -> None:
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        remedy = "set C5C3_STACK_HOME to a folder of yours"
-        raise PartError(f"{folder} cannot be made ({error.strerror}): {remedy}") from None
+        remedy = "set C5C3_STACK_HOME to a writable directory"
+        raise PartError(f"{folder} cannot be created ({error.strerror}): {remedy}") from None
 
 
 def existing(instance: str = DEFAULT) -> Stack:
@@ -92,7 +94,7 @@ def existing(instance: str = DEFAULT) -> Stack:
     folder = home() / "instances" / instance
     if not (kept := ports.written(folder)):
         command = "make up CLUSTERED=1" if instance == CLUSTERED else f"make up INSTANCE={instance}"
-        raise PartError(f"there is no instance {instance!r} in {home()}: `{command}` makes one")
+        raise PartError(f"there is no instance {instance!r} in {home()}: `{command}` creates it")
     return Stack(instance, home(), folder, kept)
 
 
@@ -103,14 +105,14 @@ def chosen(names: Iterable[str] | None, clustered: bool = False) -> list[Part]:
 
     def add(name: str, by: str) -> None:
         if name not in every:
-            raise PartError(f"{by} unknown part {name!r}: there are {', '.join(sorted(every))}")
+            raise PartError(f"{by} unknown part {name!r}: valid parts are {', '.join(sorted(every))}")
         if name not in wanted:
             for need in every[name].needs:
                 add(need, f"{name} needs an")
             wanted[name] = every[name]
 
     for name in (name for name, part in every.items() if not part.asked_for) if names is None else names:
-        add(name, "--parts names an")
+        add(name, "--parts lists an")
     return list(wanted.values())
 
 
@@ -198,7 +200,7 @@ async def provide(work: Mapping[str, Callable[[], Awaitable[object]]], progress:
 
 
 def _no_room(name: str, error: OSError) -> PartError:
-    return PartError(f"{name}: {error}; check the free space and your rights under {home()}, and run this again")
+    return PartError(f"{name}: {error}; check the free space and your permissions under {home()}, and run this again")
 
 
 def _left() -> dict[str, asyncio.Task[None]]:
@@ -276,7 +278,7 @@ def find(stack: Stack, name: str) -> Part:
     for part in parts:
         if part.name == name:
             return part
-    raise PartError(f"unknown part {name!r}: there are {', '.join(sorted(part.name for part in parts))}")
+    raise PartError(f"unknown part {name!r}: valid parts are {', '.join(sorted(part.name for part in parts))}")
 
 
 async def stop_part(stack: Stack, name: str) -> None:
@@ -342,7 +344,7 @@ async def _bring(stack: Stack, part: Part, needs: list[asyncio.Task[None]], prog
         say("")
     except NotRun:
         state = "waiting"
-        say("not tried: what it needs failed")
+        say("not started: a dependency failed")
         raise
     except PartError as error:
         state = "failed"
@@ -359,7 +361,7 @@ async def _needed(part: Part, need: asyncio.Task[None]) -> None:
     try:
         await asyncio.shield(need)
     except PartError:
-        raise NotRun(f"{part.name} was not tried, because {need.get_name()} failed") from None
+        raise NotRun(f"{part.name} was not started, because {need.get_name()} failed") from None
 
 
 async def _start(stack: Stack, part: Part) -> None:
@@ -396,9 +398,9 @@ async def _await_answer(stack: Stack, part: Part, patience: float) -> None:
     while not await _answers(stack, part):
         _still_wanted(stack)
         if processes.read_note(stack, part.name) and processes.running(stack, part.name) is None:
-            raise PartError(f"ended while it started; its last words:\n{processes.last_words(stack, part.name)}")
+            raise PartError(f"exited during startup; last log lines:\n{processes.last_words(stack, part.name)}")
         if time.monotonic() > deadline:
-            raise PartError(f"did not answer within {patience:.0f} s:\n{processes.last_words(stack, part.name)}")
+            raise PartError(f"did not respond within {patience:.0f} s:\n{processes.last_words(stack, part.name)}")
         await asyncio.sleep(pause)
         pause = min(0.3, pause * 1.2)
 
@@ -412,7 +414,7 @@ async def _answers(stack: Stack, part: Part) -> bool:
 
 def _still_wanted(stack: Stack) -> None:
     if not (stack.folder / "run" / "up").exists():
-        raise PartError("the instance was taken down meanwhile")
+        raise PartError("the instance was stopped during startup")
 
 
 async def _ports_free(stack: Stack, part: Part) -> None:
@@ -424,8 +426,11 @@ async def _ports_free(stack: Stack, part: Part) -> None:
                 break
             await asyncio.sleep(0.05)
         if not ports.is_free(port):
-            remedy = f"end it, or run `down --instance {stack.instance} --forget` so that other ports are chosen"
-            raise PartError(f"port {port} ({name}) is taken by {ports.holder(port)}: {remedy}")
+            remedy = (
+                f"stop that process, or run `down --instance {stack.instance} --forget` to delete the instance's data"
+                " and get new ports"
+            )
+            raise PartError(f"port {port} ({name}) is in use by {ports.holder(port)}: {remedy}")
 
 
 async def _all(tasks: Iterable[asyncio.Task[None]], hurry: bool = True) -> None:

@@ -77,7 +77,7 @@ def remember(stack: Stack) -> None:
     if has_run and of_plane(stack) != _BY_NAME[name]:
         raise PartError(
             f"the instance {stack.instance} has its databases on another MariaDB: add INSTANCE={name} for a second"
-            f" stack, or start afresh with `make down ARGS=--forget INSTANCE={stack.instance}`"
+            f" stack, or start over with `make down ARGS=--forget INSTANCE={stack.instance}`"
         )
     write_secret(_record(stack), name.encode())
 

@@ -59,7 +59,7 @@ class Node(openbao.Server):
 
         if self.is_first:
             await openbao.initialise(stack, self.name)
-        await _wait(has_joined, f"it has not joined {NODES[0]}")
+        await _wait(has_joined, f"the node did not join {NODES[0]}")
         await openbao.send_key(stack, self.name)
 
 
@@ -76,7 +76,7 @@ class Service(Balancer):
 
     async def bootstrap(self, stack: Stack) -> None:
         """A new node votes only after ten seconds. Until then, the cluster would not survive a loss."""
-        await _wait(lambda: asyncio.to_thread(_survives_a_loss, stack), "its nodes have not formed a cluster")
+        await _wait(lambda: asyncio.to_thread(_survives_a_loss, stack), "the nodes did not form a cluster")
         await openbao.set_up(stack)
 
 

@@ -14,7 +14,7 @@ from deploy.local.provide.packaged import POSTGRESQL
 
 USER = "temporal"
 _CLIENTS = ("psql", "pg_dump", "pg_restore")
-_REMEDY = "see the log of the part postgresql"
+_REMEDY = "see the postgresql log"
 
 
 def password(stack: Stack) -> str:

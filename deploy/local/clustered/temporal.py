@@ -168,7 +168,7 @@ class Frontend(Balancer):
 
 async def _command(stack: Stack, words: str) -> None:
     connection = (f"--address={temporal.address(stack)}", "--disable-config-file", "--disable-config-env")
-    await run(tools.link(stack, "temporal"), *words.split(), *connection, remedy=f"see the log of the part {NODES[0]}")
+    await run(tools.link(stack, "temporal"), *words.split(), *connection, remedy=f"see the {NODES[0]} log")
 
 
 class UI(Part):

@@ -1,6 +1,6 @@
-"""`make demo`: starts the stack and the product, places a few orders, and shows their progress.
+"""`make demo`: starts the stack and the operator, applies sample orders, and shows their progress.
 
-With --once it deletes the orders and stops the stack afterwards, and exits with 0 only if every check has passed.
+With --once it deletes the orders and stops the stack afterward, and exits with 0 only if every check has passed.
 """
 
 from __future__ import annotations
@@ -74,30 +74,30 @@ async def demonstrate(instance: str, *, once: bool, clustered: bool) -> None:
         # A change in Keystone or MariaDB can make any client fail, each with errors of its own.
         forget = _make(here, "down ARGS=--forget")
         raise Surprise(
-            f"{error}\nIf you have changed the stack, `{forget}` deletes its data for a new start."
+            f"{error}\nIf you have changed the stack, `{forget}` deletes its data so that you can start over."
         ) from error
     if once:
         await stack.down(instance)
-        console.print("\nEverything is down again.")
+        console.print("\nStopped the stack.")
         return
     _next_steps(console, here)
     try:
         await _follow(console, here, all_samples, for_ever=True)
     except asyncio.CancelledError:
-        console.print(f"\nThe stack stays up until `{_make(here, 'down')}`.")
+        console.print(f"\nThe stack keeps running until `{_make(here, 'down')}`.")
     except PartError:
-        console.print(f"\nThe stack does not respond any more. `{_make(here, 'status')}` shows its parts.")
+        console.print(f"\nThe stack is no longer responding. `{_make(here, 'status')}` shows the state of each part.")
 
 
 async def _show(console: Console, here: Stack, progress: Shown, *, postpones_backup: bool) -> None:
     """Places the samples, and uses what each delivers."""
-    console.print("\nThree projects: one ordered here, one on the target cluster, one that must be refused.\n")
+    console.print("\nThree projects: one on the management cluster, one on the target cluster, one to be rejected.\n")
     await _order(console, here, PROJECTS)
     await proofs.projects(console, here)
     if postpones_backup:
         await _show_team(console, here)
         await _wait_for_other_parts(console, here, progress)
-        console.print("\nRestarting the worker and the watcher to turn on the backup of credentials.")
+        console.print("\nRestarting the worker and the watcher to enable credential backups.")
         await backup.turn_on(here)
         console.print("\n  the team's password and application credential are now backed up in OpenBao")
     else:
@@ -108,31 +108,31 @@ async def _show(console: Console, here: Stack, progress: Shown, *, postpones_bac
 
 async def _wait_for_other_parts(console: Console, here: Stack, progress: Shown) -> None:
     if stack.has_later(here.instance):
-        console.print("\nThe parts for backups, services, databases and vhosts:\n")
+        console.print("\nStarting the components for backups, services, databases and vhosts:\n")
         with progress.visible():
             await stack.later(here.instance)
 
 
 async def _show_team(console: Console, here: Stack) -> None:
-    console.print("\nA team's login, from one file: a user, a project, a role and an application credential.\n")
+    console.print("\nA team's access, from one file: a user, a project, a role and an application credential.\n")
     await _order(console, here, TENANT)
     await proofs.tenant(console, here)
-    console.print("\nThe team's people: a role on that project for a group that Keystone already has.\n")
+    console.print("\nThe team's members: a role on that project for an existing Keystone group.\n")
     await _order(console, here, (PEOPLE,))
     await proofs.people(console, here)
 
 
 async def _show_services(console: Console, here: Stack) -> None:
-    console.print("\nA service: an entry in the catalog, and an account whose password is delivered as a Secret.\n")
+    console.print("\nA service: a catalog entry, and an account whose password is delivered as a Secret.\n")
     await _order(console, here, (SERVICE,))
     await proofs.service(console, here)
 
-    console.print("\nTwo databases on the shared MariaDB: one ordered here, one on the target cluster.\n")
+    console.print("\nTwo databases on the shared MariaDB: one ordered on the management cluster, one on the target.\n")
     await _order(console, here, DATABASES)
     console.print()
     await proofs.databases(console, here)
 
-    console.print("\nA real OpenStack service, Placement, on the orders that `c5c3-orders new service` prints.\n")
+    console.print("\nA real OpenStack service, Placement, using the orders that `c5c3-orders new service` prints.\n")
     with_vhost = has_broker(here.home)
     await placement.order(here, vhost=with_vhost)
     await _follow(console, here, WHOLE_SERVICE if with_vhost else (ACCOUNT, DATABASE))
@@ -164,7 +164,9 @@ async def _follow(console: Console, here: Stack, samples: Sequence[Sample], *, f
                 sample, raw = unsettled[0]
                 no_status = f"it has no status; see `{_make(here, 'logs PART=worker')}`"
                 cause = condition(raw, "Ready").get("message", no_status)
-                raise Surprise(f"{sample.ref.workflow_id} is not as expected after {PATIENCE:.0f} s: {cause}")
+                raise Surprise(
+                    f"{sample.ref.workflow_id} did not reach the expected state within {PATIENCE:.0f} s: {cause}"
+                )
             await asyncio.sleep(0.25)
 
 
@@ -185,7 +187,7 @@ def _next_steps(console: Console, here: Stack) -> None:
         "openstack project list",
     ):
         console.print(f"  {line}", soft_wrap=True)
-    console.print(f"\nCtrl-C leaves this view; the stack stays up until `{_make(here, 'down')}`.\n")
+    console.print(f"\nCtrl-C leaves this view; the stack keeps running until `{_make(here, 'down')}`.\n")
 
 
 def _make(here: Stack, target: str) -> str:
@@ -194,7 +196,7 @@ def _make(here: Stack, target: str) -> str:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="make demo ARGS=", description=__doc__)
-    parser.add_argument("--once", action="store_true", help="take everything back and exit")
+    parser.add_argument("--once", action="store_true", help="run the demo, delete the samples and stop the stack")
     parser.add_argument("--instance", default=stack.DEFAULT, metavar="NAME")
     parser.add_argument("--clustered", action="store_true", help="run several nodes of each system")
     args = parser.parse_args()

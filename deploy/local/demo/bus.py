@@ -34,5 +34,5 @@ async def round_trip(here: Stack) -> str:
             return str(received.body) if received else ""
 
     if await asyncio.to_thread(send_and_receive) != "hello":
-        raise Surprise(f"vhost {values['vhost']} has lost a message")
-    return f"{values['username']} has sent and received 'hello' in vhost {values['vhost']}"
+        raise Surprise(f"vhost {values['vhost']} did not deliver the test message")
+    return f"{values['username']} sent and received 'hello' in vhost {values['vhost']}"

@@ -36,7 +36,7 @@ async def take_back(console: Console, here: Stack, samples: Sequence[Sample]) ->
     ours = {sample.ref for sample in ALL}
     for holder in await orders_that_refer_to(here, samples):
         if holder not in ours:
-            console.print(f"\nThe samples in {holder.namespace} stay, because your {holder.workflow_id} uses them.")
+            console.print(f"\nKeeping the samples in {holder.namespace}, because your {holder.workflow_id} uses them.")
             samples = [sample for sample in samples if sample.namespace != holder.namespace]
 
     schemas = {sample.schema for sample in samples if sample.kind == "MariaDBDatabase"}
@@ -57,8 +57,8 @@ async def take_back(console: Console, here: Stack, samples: Sequence[Sample]) ->
     if VHOST in samples:
         left += await _left_in_broker(here)
     if left:
-        raise Surprise(f"left behind: {', '.join(left)}")
-    console.print(f"\nDeleted {len(samples)} samples. Nothing of theirs is left in any system.")
+        raise Surprise(f"resources left behind: {', '.join(left)}")
+    console.print(f"\nDeleted {len(samples)} samples. None of their resources remain in any system.")
 
 
 async def delete(here: Stack, samples: Sequence[Sample]) -> None:
@@ -69,7 +69,9 @@ async def delete(here: Stack, samples: Sequence[Sample]) -> None:
     for sample in samples:
         while live := await sample.read(here):
             if time.monotonic() > deadline:
-                raise Surprise(f"{sample.ref.workflow_id} is still there: {condition(live, 'Ready').get('message')}")
+                raise Surprise(
+                    f"{sample.ref.workflow_id} is still being deleted: {condition(live, 'Ready').get('message')}"
+                )
             await asyncio.sleep(0.25)
 
 

@@ -132,7 +132,7 @@ PROJECTS = (
         "management",
         "keystoneproject-refused.yaml",
         (("ProjectReady", "ProjectCollision"),),
-        refusal="Refused on purpose: the plane reserves this project's name.",
+        refusal="Rejected as expected: the ControlPlane reserves this name.",
     ),
 )
 SERVICE = Sample(

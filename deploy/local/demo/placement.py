@@ -71,7 +71,7 @@ async def serving(here: Stack) -> AsyncIterator[None]:
     await processes.end(here, kubelet.POD)  # an interrupted run or the tutorial may have left one
     port = here.ports["placement"]
     if not ports.is_free(port):
-        raise Surprise(f"Placement's port {port} is taken by {ports.holder(port)}")
+        raise Surprise(f"Placement's port {port} is in use by {ports.holder(port)}")
 
     address = kubelet.placement_address(here)
     server = _in_pod(here, "gunicorn", "--no-control-socket", f"--bind={address}", "placement.wsgi.api")
@@ -80,7 +80,7 @@ async def serving(here: Stack) -> AsyncIterator[None]:
         deadline = time.monotonic() + PATIENCE
         while not await kube.answers(f"http://{address}/"):
             if time.monotonic() > deadline:
-                raise Surprise(f"Placement does not answer:\n{processes.last_words(here, kubelet.POD)}")
+                raise Surprise(f"Placement did not respond:\n{processes.last_words(here, kubelet.POD)}")
             await asyncio.sleep(0.1)
         yield
     finally:
@@ -114,7 +114,7 @@ async def allocate(here: Stack, project: str, cores: int) -> None:
         status, text = await request(here, login, method, path, body)
         made_by_an_earlier_run = method == "POST" and status == 409
         if status >= 400 and not made_by_an_earlier_run:
-            raise Surprise(f"Placement answers {method} {path} with {status}: {text}")
+            raise Surprise(f"Placement returned {status} for {method} {path}: {text}")
 
 
 async def answer_the_team(console: Console, here: Stack) -> None:
@@ -123,9 +123,9 @@ async def answer_the_team(console: Console, here: Stack) -> None:
     clouds = (await delivered(here, CREDENTIAL))["clouds.yaml"]
     await prepare(here)
     async with serving(here):
-        console.print("  Placement has created its tables and started, configured by the delivered Secrets alone")
+        console.print("  Placement created its tables and started, configured only by the delivered Secrets")
         await allocate(here, project, cores=2)
-        console.print(f"  its account has booked 2 cores for the project {PROJECT.name}, as Nova would")
+        console.print(f"  its account allocated 2 cores for the project {PROJECT.name}, as Nova would")
         usage = await openstack(here, clouds, f"resource usage show {project}")
     if usage != "VCPU 2":
         raise Surprise(f"Placement reports the usage {usage!r} instead of 2 cores")

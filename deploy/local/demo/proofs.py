@@ -42,7 +42,7 @@ class Surprise(Exception):
 
 async def projects(console: Console, here: Stack) -> None:
     """Compares the ordered projects with Keystone's own list."""
-    console.print("\nAs Keystone's own API shows it:")
+    console.print("\nThe projects according to the Keystone API:")
     async with KeystoneAPI(here) as keystone:
         for sample in PROJECTS:
             name = sample.project_name
@@ -50,7 +50,7 @@ async def projects(console: Console, here: Stack) -> None:
             status = (await sample.read(here)).get("status") or {}
             wanted = [status["projectID"]] if "projectID" in status else []
             if sample.refusal and rows and not wanted:  # a service may have ordered the reserved name
-                console.print(f"  {name:16} exists, and the refused order has not got it")
+                console.print(f"  {name:16} exists, but is not owned by the rejected order")
                 continue
             if [row["id"] for row in rows] != wanted:
                 raise Surprise(f"Keystone has {len(rows)} projects named {name!r}, ids {[row['id'] for row in rows]}")
@@ -63,7 +63,7 @@ async def service(console: Console, here: Stack) -> None:
     async with KeystoneAPI(here) as keystone:
         token = await keystone.login_with(await _clouds_yaml(here, SERVICE))
         if token is None:
-            raise Surprise("Keystone refuses the delivered credentials")
+            raise Surprise("Keystone rejected the delivered credentials")
         roles = ", ".join(sorted(role["name"] for role in token["roles"]))
         catalog = [entry for entry in token["catalog"] if entry["name"] == SERVICE.name]
         console.print(f"\n  logged in with Secret {SERVICE.namespace}/{SERVICE.name}-credentials: roles {roles}")
@@ -90,7 +90,7 @@ async def people(console: Console, here: Stack) -> None:
     async with KeystoneAPI(here) as keystone, keystone.member_of(group) as (name, password):
         token = await keystone.login(name, password, project=PROJECT.name)
     if token is None:
-        raise Surprise(f"Keystone refuses a member of {group} on the project {PROJECT.name}")
+        raise Surprise(f"Keystone rejected a member of {group} on the project {PROJECT.name}")
     roles = ", ".join(sorted(role["name"] for role in token["roles"]))
     console.print(f"\n  a member of {group} logs in to {PROJECT.name} with their own password: roles {roles}")
 
@@ -122,10 +122,12 @@ async def _rotate(console: Console, here: Stack, sample: Sample) -> None:
     deadline = time.monotonic() + PATIENCE
     while (after := await _clouds_yaml(here, sample)) == before:
         if time.monotonic() > deadline:
-            raise Surprise(f"the rotation waits: {sample.shown_condition(await sample.read(here)).get('message')}")
+            raise Surprise(
+                f"timed out waiting for the rotation: {sample.shown_condition(await sample.read(here)).get('message')}"
+            )
         await asyncio.sleep(0.25)
     overlaps = sample is CREDENTIAL
-    outcome = f"the new credential logs in, and the old one {'too, for its grace period' if overlaps else 'is refused'}"
+    outcome = f"the new credential works, and the old one is {'valid for its grace period' if overlaps else 'rejected'}"
     async with KeystoneAPI(here) as keystone:
         if not await keystone.login_with(after) or bool(await keystone.login_with(before)) != overlaps:
             raise Surprise(f"expected after the rotation of {sample.name}: {outcome}")
@@ -136,7 +138,9 @@ async def _clouds_yaml(here: Stack, sample: Sample) -> str:
     """Returns the delivered clouds.yaml. `admin` in it is the plane's cloud name, not the user."""
     text = (await delivered(here, sample)).get("clouds.yaml")
     if not text or yaml.safe_load(text)["clouds"].keys() != {"admin"}:
-        raise Surprise(f"Secret {sample.namespace}/{sample.name}-credentials has no clouds.yaml for the plane's cloud")
+        raise Surprise(
+            f"Secret {sample.namespace}/{sample.name}-credentials has no clouds.yaml for the ControlPlane's cloud"
+        )
     return text
 
 
@@ -151,9 +155,9 @@ async def databases(console: Console, here: Stack) -> None:
         except pymysql.err.OperationalError:
             pass
         else:
-            raise Surprise(f"the credential of {sample.name} reads the schema {other['database']}")
+            raise Surprise(f"the credential of {sample.name} can read another order's schema {other['database']}")
         console.print(
-            f"  {sample.name} has written and read {rows[0][0]!r} in its schema {own['database']}, and is kept out of"
+            f"  {sample.name} wrote and read {rows[0][0]!r} in its schema {own['database']}, and cannot access"
             f" {other['database']}"
         )
     await _refresh(here, DATABASES[0])

@@ -29,7 +29,7 @@ async def wait_for_deleted_namespaces(console: Console, here: Stack, samples: Se
     for cluster, name in sorted({(sample.cluster, sample.namespace) for sample in samples}):
         if _is_not_terminating(await kube.get(here, cluster, "namespaces", None, name)):
             continue
-        console.print(f"Waiting until the deleted namespace {name} is gone.")
+        console.print(f"Waiting for namespace {name} to finish terminating.")
         with suppress(PartError):  # the deletion needs the controllers, and they start in spite of that failure
             await stack.up(here.instance, also=("worker", "watcher"))
             await stack.later(here.instance)
@@ -80,7 +80,7 @@ async def _undo_revocations(console: Console, here: Stack, samples: Sequence[Sam
             *(sys.executable, "-m", "worker.cli", *arguments, "--yes"),
             *(f"--kubeconfig={kube.kubeconfig(here, 'management')}", f"--temporal-address={temporal.address(here)}"),
             cwd=REPOSITORY,
-            remedy=f"run `{command}` yourself",
+            remedy=f"run `{command}` manually",
         )
 
 
@@ -92,7 +92,9 @@ async def _finish_deletions(console: Console, here: Stack, samples: Sequence[Sam
     for sample in deleted:
         refs = await orders_that_refer_to(here, [sample])
         if others := ", ".join(ref.workflow_id for ref in refs if ref not in by_ref):
-            raise Surprise(f"the deletion of {sample.ref.workflow_id} waits for your {others}: delete that too")
+            raise Surprise(
+                f"the deletion of {sample.ref.workflow_id} is blocked by your {others}, which you must also delete"
+            )
         console.print(f"Finishing the deletion of {sample.ref.workflow_id}.")
         holders += [by_ref[ref] for ref in refs]
     await cleanup.delete(here, [*deleted, *holders])
@@ -111,7 +113,9 @@ async def _delete_retained_project(console: Console, here: Stack, sample: Sample
         for project in await keystone.projects(sample.project_name, "default"):
             was_ordered = any(tag.startswith(_ORDERS_TAG) for tag in project["tags"])
             if was_ordered and project["id"] not in used:
-                console.print(f"Deleting the project {project['name']}, which its deleted sample has retained.")
+                console.print(
+                    f"Deleting the project {project['name']}, which was retained when its sample order was deleted."
+                )
                 await keystone.delete("projects", project["id"])
     # A colliding order would trust its probe of the name for two more minutes.
     for probe in filter(sample.owns, children):

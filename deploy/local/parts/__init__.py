@@ -21,13 +21,13 @@ def registry(clustered: bool = False) -> tuple[Part, ...]:
         found |= _parts_in("deploy.local.clustered")
     without = {name for name in os.environ.get("C5C3_STACK_WITHOUT", "").replace(",", " ").split() if name}
     if unknown := without - set(found):
-        raise PartError(f"C5C3_STACK_WITHOUT names unknown parts ({', '.join(sorted(unknown))})")
+        raise PartError(f"C5C3_STACK_WITHOUT lists unknown parts ({', '.join(sorted(unknown))})")
     ordered: dict[str, Part] = {}
     while len(ordered) < len(found):
         free = [p for n, p in sorted(found.items()) if n not in ordered and ordered.keys() >= set(p.needs)]
         if not free:
             raise PartError(
-                f"these parts need each other or something absent: {', '.join(sorted(found.keys() - ordered.keys()))}"
+                f"these parts have circular or missing dependencies: {', '.join(sorted(found.keys() - ordered.keys()))}"
             )
         ordered |= {p.name: p for p in free}
     return tuple(Left(p) if p.name in without else p for p in ordered.values())
@@ -52,7 +52,7 @@ class Left(Part):
         self.asked_for = part.asked_for
 
     def why_skipped(self, stack: Stack) -> str:
-        return "C5C3_STACK_WITHOUT names it"
+        return "listed in C5C3_STACK_WITHOUT"
 
 
 def is_left_out(name: str) -> bool:

@@ -42,7 +42,7 @@ class ApiServer(Part):
             except OSError as error:
                 raise PartError(f"C5C3_STACK_{SETTING[self.name]}={given} cannot be read: {error.strerror}") from None
             except ApiError as error:
-                raise PartError(f"the cluster of C5C3_STACK_{SETTING[self.name]}={given}: {error}") from None
+                raise PartError(f"cannot use the cluster in C5C3_STACK_{SETTING[self.name]}={given}: {error}") from None
             await self._choose_kubectl(stack)
             return
         await programs.provide(stack.home, "kube-apiserver")

@@ -94,7 +94,7 @@ class Crds(Part):
         selector = f"{LABEL}%3D{self._digest(stack)}"
         there = await kube.call(stack, "management", "GET", path + selector, accept=NAMES_ONLY)
         if len(there["items"] or ()) < len(crds):
-            say(f"{len(crds)} kinds")
+            say(f"installing {len(crds)} CRDs")
             await kube.apply(stack, "management", crds)
         # A client that runs discovery only once, like kopf, misses a kind that appears later.
         await kube.served(stack, "management", [crd["metadata"]["name"] for crd in crds])

@@ -106,7 +106,7 @@ class ExternalPlane(Part):
         )
         manifests, error = await process.communicate()
         if process.returncode:
-            raise PartError(f"`c5c3-orders plane init` has failed: {error.decode(errors='replace').strip()}")
+            raise PartError(f"`c5c3-orders plane init` failed: {error.decode(errors='replace').strip()}")
         await kube.apply(stack, "management", list(yaml.safe_load_all(manifests)))
 
     def exports(self, stack: Stack) -> dict[str, str]:

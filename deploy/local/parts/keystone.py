@@ -25,7 +25,7 @@ from deploy.local.provide import venvs
 REGION = "RegionOne"
 INTERNAL_URL = "http://cp-keystone.openstack.svc:5000/v3"
 """The Service of the plane `cp`. Only K-ORC and the stand-ins reach it, through their proxy."""
-_REMEDY = "see the reason above it in the log, or remove the instance's folder to start afresh"
+_REMEDY = "check the log for the cause, or remove the instance's directory to start over"
 
 # keystone reads the arguments of whatever program it runs in: it must not see uvicorn's.
 # One thread, as is usual for Keystone. With more, a request can be refused while another one loads the policy.
@@ -182,7 +182,7 @@ async def _fill(stack: Stack) -> None:
     """Creates schema, admin, roles and catalog unless they exist."""
     if await asyncio.to_thread(_filled, stack):
         return
-    say("making its schema")
+    say("creating the database schema")
     folder = _folder(stack)
     await asyncio.to_thread(
         mariadb.execute,

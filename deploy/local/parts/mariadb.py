@@ -88,7 +88,7 @@ class Server(Part):
         data = folder / "data"
         if data.exists():
             return
-        say("making MariaDB's data directory")
+        say("creating MariaDB's data directory")
         scratch = folder / "data.new"
         await asyncio.to_thread(shutil.rmtree, scratch, ignore_errors=True)
         scratch.mkdir(parents=True)
@@ -103,7 +103,7 @@ class Server(Part):
             f"--datadir={scratch}",
             f"--lc-messages-dir={usr / 'share' / 'mysql'}",
             env=_environment(server, folder),
-            remedy=f"look into {folder} and remove it to start afresh",
+            remedy=f"inspect {folder}, and remove it to start over",
         )
         scratch.rename(data)
 

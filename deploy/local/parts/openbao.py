@@ -78,7 +78,7 @@ def connection(stack: Stack) -> Connection:
         names = ("OPENBAO_CA", "OPENBAO_CERT", "OPENBAO_KEY", "OPENBAO_TOKEN_FILE")
         ca, cert, key, token = (external(name) for name in names)
         if not (ca and cert and key and token):
-            raise PartError(f"C5C3_STACK_OPENBAO needs {', '.join(f'C5C3_STACK_{name}' for name in names)} beside it")
+            raise PartError(f"C5C3_STACK_OPENBAO also requires {', '.join(f'C5C3_STACK_{name}' for name in names)}")
         return Connection(url(stack), ca, (cert, key), Path(token).read_text().strip())
     pair = client_pair(stack)
     token = json.loads(_keys(stack).read_text())["root_token"]
@@ -188,15 +188,15 @@ async def ask(stack: Stack, method: str, path: str, body: object = None, node: s
     ):
         content: dict[str, Any] = await answer.json(content_type=None)
         if answer.status >= 400 and path.partition("?")[0] != "health":
-            raise PartError(f"OpenBao answered {answer.status} to {path}: {content.get('errors')}")
+            raise PartError(f"OpenBao returned {answer.status} for {path}: {content.get('errors')}")
         return content
 
 
 async def initialise(stack: Stack, node: str = "openbao") -> None:
     if (await ask(stack, "GET", "seal-status", node=node))["initialized"]:
         if not _keys(stack).exists():
-            remedy = f"remove {stack.folder / node} and run up again"
-            raise PartError(f"its keys were lost before they were written: {remedy}")
+            remedy = f"remove {stack.folder / node} and run `up` again"
+            raise PartError(f"OpenBao is initialized, but its keys were not saved: {remedy}")
         return
     made = await ask(stack, "PUT", "init", {"secret_shares": 1, "secret_threshold": 1}, node)
     write_secret(
@@ -222,7 +222,7 @@ async def unseal(stack: Stack) -> None:
         if await is_active(stack, "openbao"):
             return
         await asyncio.sleep(0.1)
-    raise PartError("it was unsealed but did not become active within 20 s; see its log")
+    raise PartError("OpenBao was unsealed but did not become active within 20 s; see its log")
 
 
 async def set_up(stack: Stack) -> None:

@@ -173,7 +173,7 @@ def switch_over(stack: Stack, topology: Topology) -> str:
     former = topology.primary(stack)
     successor = topology.servers[(topology.servers.index(former) + 1) % topology.size]
     if not mariadb.answers(stack, stack.ports[successor]):
-        raise PartError(f"{successor} does not answer: start it with `make up INSTANCE={stack.instance}`")
+        raise PartError(f"{successor} is unreachable: start it with `make up INSTANCE={stack.instance}`")
     if topology == REPLICATION:  # every Galera node accepts writes already
         _swap_roles(stack, former, successor)
     topology.set_primary(stack, successor)
@@ -192,7 +192,7 @@ def _swap_roles(stack: Stack, former: str, successor: str) -> None:
         locking.query("SET GLOBAL read_only=1")
         if not has_caught_up(stack, successor, former):
             locking.query("SET GLOBAL read_only=0")
-            raise PartError(f"{successor} does not catch up with {former}: see SHOW SLAVE STATUS there")
+            raise PartError(f"{successor} did not catch up with {former}: see SHOW SLAVE STATUS on the replica")
         execute(stack, successor, "STOP SLAVE", "RESET SLAVE ALL", "RESET MASTER", "SET GLOBAL gtid_slave_pos=''")
         execute(stack, successor, "SET GLOBAL read_only=0")
     # Both have the same data now, so the former primary reads its successor's new binary log from the beginning.

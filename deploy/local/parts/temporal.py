@@ -84,11 +84,11 @@ async def _check(where: str) -> None:
         request = ListSearchAttributesRequest(namespace="default")
         listed = await client.operator_service.list_search_attributes(request)
     except (RPCError, RuntimeError) as error:
-        raise PartError(f"C5C3_STACK_TEMPORAL={where} does not answer: {error}") from None
+        raise PartError(f"C5C3_STACK_TEMPORAL={where} is unreachable: {error}") from None
     if missing := [name for name in SEARCH_ATTRIBUTES if name not in listed.custom_attributes]:
         flags = " ".join(f"--name {name} --type Keyword" for name in missing)
         command = f"temporal operator search-attribute create --address {where} {flags}"
-        raise PartError(f"the Temporal at {where} lacks search attributes: run `{command}`")
+        raise PartError(f"Temporal at {where} lacks search attributes: run `{command}`")
 
 
 PARTS = (Temporal(),)

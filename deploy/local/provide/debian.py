@@ -61,7 +61,7 @@ async def unpack(
             for library in sorted(missing):
                 await _add(home, scratch, [(package,) for package in _candidates(library)], remedy)
         else:
-            raise PartError(f"{name} still misses {', '.join(sorted(missing))}; {remedy}")
+            raise PartError(f"{name} is still missing {', '.join(sorted(missing))}; {remedy}")
         shutil.rmtree(scratch / "debs")
         if relocate:
             relocate(scratch)

@@ -43,7 +43,7 @@ def given_korc(stack: Stack | None = None) -> GivenKorc | None:
         return _checked(**json.loads(_record(stack).read_text()))
     except PartError as error:
         forget = f"make down ARGS=--forget INSTANCE={stack.instance}"
-        raise PartError(f"this instance has run another K-ORC, but {error}. Or start afresh with `{forget}`") from None
+        raise PartError(f"this instance uses a custom K-ORC, but {error}. Or start over with `{forget}`") from None
 
 
 def remember(stack: Stack) -> None:
@@ -57,10 +57,12 @@ def _record(stack: Stack) -> Path:
 
 def _checked(program: str | None, crds: str | None) -> GivenKorc:
     if not program or not crds:
-        raise PartError("set both C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS, because a K-ORC needs its own CRDs")
+        raise PartError(
+            "set both C5C3_STACK_KORC and C5C3_STACK_KORC_CRDS, because the CRDs must match the K-ORC binary"
+        )
     file = Path(program).expanduser().absolute()
     if not (file.is_file() and os.access(file, os.X_OK)):
-        raise PartError(f"C5C3_STACK_KORC={program} is no executable file: name K-ORC's program `manager`")
+        raise PartError(f"C5C3_STACK_KORC={program} is not an executable file: set it to K-ORC's `manager` binary")
     crds_path = Path(crds).expanduser().absolute()
     return GivenKorc(file, crds_path, _crds_in(crds_path))
 
@@ -76,7 +78,9 @@ def _crds_in(path: Path) -> tuple[dict[str, Any], ...]:
         raise PartError(f"C5C3_STACK_KORC_CRDS={path} cannot be read: {error}") from None
     crds = tuple(filter(_is_korcs_crd, objects))
     if not crds:
-        raise PartError(f"C5C3_STACK_KORC_CRDS={path} has no CRD of K-ORC: name its install.yaml or config/crd/bases")
+        raise PartError(
+            f"C5C3_STACK_KORC_CRDS={path} contains no K-ORC CRDs: set it to K-ORC's install.yaml or config/crd/bases"
+        )
     return crds
 
 

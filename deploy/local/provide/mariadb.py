@@ -61,7 +61,7 @@ async def provide_galera(home: Path) -> Path:
     """Returns the path of Galera's library."""
     for library in server(home).prefix.glob("lib*/galera*/libgalera_smm.so"):
         return library
-    root = await debian.unpack(home, "galera", ("galera-4",), (_GALERA,), "install Galera 4 beside MariaDB")
+    root = await debian.unpack(home, "galera", ("galera-4",), (_GALERA,), "install Galera 4 alongside MariaDB")
     return root / _GALERA
 
 

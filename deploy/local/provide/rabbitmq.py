@@ -21,10 +21,10 @@ _ERLANG = "asn1 base crypto eldap inets mnesia os-mon parsetools public-key runt
 _DEBIANS_PACKAGES = ("rabbitmq-server", *(f"erlang-{name}" for name in _ERLANG.split()))
 _DEBIANS_PROGRAMS = ("usr/lib/erlang/erts-*/bin/beam.smp", "usr/lib/erlang/erts-*/bin/epmd")
 _MACHINES_SCRIPTS = Path("/usr/lib/rabbitmq/bin")
-_WITHOUT = "leave vhosts out with C5C3_STACK_WITHOUT=epmd,rabbitmq,topology-operator"
+_WITHOUT = "skip vhosts with C5C3_STACK_WITHOUT=epmd,rabbitmq,topology-operator"
 SKIPPED = (
     "Vhosts are skipped, because the stack has no RabbitMQ. It needs micromamba or apt on the PATH, and"
-    " C5C3_STACK_WITHOUT must not name it."
+    " C5C3_STACK_WITHOUT must not list it."
 )
 
 

@@ -35,7 +35,7 @@ def _read_pod(file: Path) -> Object:
     except yaml.YAMLError:
         pod = None
     if not isinstance(pod, dict) or not pod.get("containers"):
-        raise CannotStart(f"{file} is not a pod's spec, as `c5c3-orders new service --env` prints it")
+        raise CannotStart(f"{file} is not a pod spec: use the output of `c5c3-orders new service --env`")
     return pod
 
 
@@ -70,7 +70,9 @@ def _mount(pod: Object, namespace: str, folder: Path) -> None:
     for mount in pod["containers"][0].get("volumeMounts", []):
         path = Path(mount["mountPath"]).resolve()
         if not path.is_relative_to(folder):
-            raise CannotStart(f"{path} is not below {folder}; print orders and pod with --mount-path {folder}/secrets")
+            raise CannotStart(
+                f"{path} is not under {folder}; generate the orders and the pod spec with --mount-path {folder}/secrets"
+            )
         for key, value in _read_secret(namespace, secret_names[mount["name"]]).items():
             write_secret(path / key, value)
 
