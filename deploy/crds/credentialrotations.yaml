@@ -28,28 +28,31 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Requests one rotation of a KeystoneService's credential, or of the admin application credential of the ControlPlane
-            in this namespace. It is Ready once the new credential is in use. It can stay then. A new copy rotates again, so remove it from Git before deleting it.
+            Requests a one-time rotation of a KeystoneService's credential, or of the admin application credential of
+            the ControlPlane in this namespace. The request becomes Ready once the new credential is in use, and you do
+            not need to delete it afterward. Recreating it triggers another rotation, so remove it from Git before
+            deleting it.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, CredentialRotation.
+              description: The kind of this object, CredentialRotation.
               type: string
             metadata:
               type: object
             spec:
-              description: What to rotate.
+              description: The credential to rotate.
               type: object
               required: [target]
               properties:
                 target:
                   description: >-
-                    Use serviceAccountPassword for the credential of a KeystoneService, whether that is a password or an
-                    application credential. adminApplicationCredential works only with CobaltCore's operator.
+                    The type of credential to rotate. Use serviceAccountPassword for the credential of a
+                    KeystoneService, whether it is a password or an application credential. adminApplicationCredential
+                    requires the CobaltCore operator.
                   type: string
                   enum: [adminApplicationCredential, serviceAccountPassword]
                 keystoneService:
@@ -61,10 +64,11 @@ spec:
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 bootstrap:
                   description: >-
-                    If true, nothing is replaced, and the object is Ready when the credential exists. Overrides reMint.
+                    If true, nothing is rotated, and the request becomes Ready when the credential exists. Overrides
+                    reMint.
                   type: boolean
                 reMint:
-                  description: If true, the credential is replaced once, and once more after each edit of the spec.
+                  description: If true, the credential is rotated once, and again each time the spec changes.
                   type: boolean
                 intervalDays:
                   description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
@@ -87,7 +91,7 @@ spec:
                 - rule: self.target == 'serviceAccountPassword' || !has(self.keystoneService)
                   message: keystoneService may only be set when target is serviceAccountPassword
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
@@ -112,22 +116,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -142,12 +150,12 @@ spec:
                   type: integer
                   format: int64
                 replaces:
-                  description: During a rotation, the generation or uid of the credential that is being replaced.
+                  description: During a rotation, the generation or UID of the credential that is being replaced.
                   type: string
                   maxLength: 64
                 targetState:
                   description: >-
-                    Used by the operator during the rotation of an application credential, so that it does not repeat its
-                    request.
+                    Internal state that prevents the operator from requesting the same application credential rotation
+                    twice.
                   type: string
                   maxLength: 64

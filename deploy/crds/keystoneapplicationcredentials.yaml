@@ -37,36 +37,37 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one Keystone application credential for an ordered user on an ordered project of the same namespace.
-            A KeystoneRoleAssignment must give the user a role there. The credential is delivered as the Secret
-            <name>-credentials and rotated with an overlap. The order holds the deletion of its KeystoneUser, its
-            KeystoneProject and their KeystoneRoleAssignments. Deleting it revokes the credential.
+            Requests a Keystone application credential for a KeystoneUser, scoped to a KeystoneProject in the same
+            namespace. A KeystoneRoleAssignment must grant the user a role on that project. The operator writes the
+            credential to the Secret <name>-credentials and rotates it, keeping the previous one valid for a grace
+            period. This order blocks the deletion of its KeystoneUser, its KeystoneProject and their
+            KeystoneRoleAssignments. Deleting the order revokes the credential.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, KeystoneApplicationCredential.
+              description: The kind of this object, KeystoneApplicationCredential.
               type: string
             metadata:
               type: object
             spec:
-              description: What you order.
+              description: The desired state of the order.
               type: object
               required: [controlPlaneRef, userRef, projectRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
-                    yet, the order waits. Cannot change after creation. The orders in userRef and projectRef must name the
-                    same ControlPlane.
+                    The ControlPlane to order from. Ask your platform team for its name and namespace. If it does not
+                    exist yet, the order waits for it. Immutable. The orders in userRef and projectRef must reference
+                    the same ControlPlane.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The ControlPlane's metadata.name.
+                      description: The name of the ControlPlane.
                       type: string
                       minLength: 1
                       maxLength: 253
@@ -86,12 +87,12 @@ spec:
                         (!has(self.__namespace__) || self.__namespace__ == oldSelf.__namespace__)
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneApplicationCredential to move it to another ControlPlane
                 userRef:
-                  description: The KeystoneUser in this namespace that owns the credential. Cannot change after creation.
+                  description: The KeystoneUser in this namespace that owns the credential. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The KeystoneUser's metadata.name.
+                      description: The name of the KeystoneUser.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -99,13 +100,12 @@ spec:
                     - rule: self.name == oldSelf.name
                       message: userRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another user
                 projectRef:
-                  description: >-
-                    The KeystoneProject in this namespace to which the credential is scoped. Cannot change after creation.
+                  description: The KeystoneProject in this namespace to which the credential is scoped. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The KeystoneProject's metadata.name.
+                      description: The name of the KeystoneProject.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -114,9 +114,9 @@ spec:
                       message: projectRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another project
                 roles:
                   description: >-
-                    The only roles that the credential has, with the roles that they imply. The user must have each on the
-                    project, directly or implied. If unset, the credential has all of the user's roles. A change replaces the
-                    credential.
+                    Restricts the credential to these roles and the roles that they imply. The user must have each of
+                    them on the project, either directly or as an implied role. If unset, the credential has all of the
+                    user's roles. Changing this field rotates the credential.
                   type: array
                   # An empty list reads like "no role", and would mean all of them.
                   minItems: 1
@@ -129,20 +129,21 @@ spec:
                     maxLength: 64
                 accessRules:
                   description: >-
-                    The only requests that the credential may make. If unset, it may make every request that its roles
-                    allow. A change replaces the credential.
+                    Restricts the credential to these API requests. If unset, it can make any request that its roles
+                    allow. Changing this field rotates the credential.
                   type: array
                   minItems: 1
                   # K-ORC cannot report a credential with more.
                   maxItems: 64
                   x-kubernetes-list-type: atomic
                   items:
-                    description: One kind of request.
+                    description: One access rule.
                     type: object
                     required: [service, method, path]
                     properties:
                       service:
-                        description: The type of exactly one service in Keystone's catalog, such as compute.
+                        description: >-
+                          The service type, such as compute. It must match exactly one service in the Keystone catalog.
                         type: string
                         maxLength: 64
                         pattern: ^[a-zA-Z0-9-]+$
@@ -153,9 +154,10 @@ spec:
                         enum: [DELETE, GET, HEAD, PATCH, POST, PUT]
                       path:
                         description: >-
-                          The whole path of the URL, without a query. In it, * or {name} stands for one segment, and ** for
-                          any number of them. Case matters. The services read the rest as a regular expression, so put a
-                          backslash before a literal ?, +, |, ^, $, bracket or parenthesis. A dot matches any character.
+                          The full URL path, without a query string. Use * or {name} to match one path segment, and **
+                          to match any number of segments. Matching is case-sensitive. OpenStack services interpret the
+                          rest of the path as a regular expression, so escape a literal ?, +, |, ^, $, bracket or
+                          parenthesis with a backslash. A dot matches any character.
                         type: string
                         # Keystone's API admits 225 characters, but its database only 128.
                         maxLength: 128
@@ -165,11 +167,12 @@ spec:
                     - rule: >-
                         self.all(a, self.exists_one(b, a.method == b.method &&
                         a.service.lowerAscii() == b.service.lowerAscii() && a.path.lowerAscii() == b.path.lowerAscii()))
-                      message: accessRules has a rule twice; upper and lower case count as the same
+                      message: accessRules contains a duplicate rule; rules that differ only in case count as duplicates
                 credentialGeneration:
                   description: >-
-                    Set this above status.credentialGeneration to replace the credential now. Scheduled rotations raise only
-                    the number in the status. Lowering or removing the field has no effect. At most 1000000000.
+                    Set this higher than status.credentialGeneration to rotate the credential immediately. Scheduled
+                    rotations increment only the value in the status. Lowering or removing this field has no effect. The
+                    maximum is 1000000000.
                   type: integer
                   format: int64
                   minimum: 1
@@ -181,13 +184,15 @@ spec:
                       message: credentialGeneration is at most 1000000000
                 rotation:
                   description: >-
-                    The schedule on which the credential is replaced. Write durations in hours, minutes and seconds, such as
+                    The rotation schedule for the credential. Specify durations in hours, minutes and seconds, such as
                     720h or 1h30m.
                   type: object
                   default: {}
                   properties:
                     interval:
-                      description: Time between two credentials, from 1m to 87600h. 0s turns the schedule off, and new credentials do not expire.
+                      description: >-
+                        The time between rotations, from 1m to 87600h. 0s disables scheduled rotation, and new
+                        credentials then do not expire.
                       type: string
                       maxLength: 64
                       default: 720h
@@ -206,8 +211,8 @@ spec:
                           message: rotation.interval is at most 87600h
                     gracePeriod:
                       description: >-
-                        How long a replaced credential still works. Shorter than the interval, unless the
-                        schedule is off.
+                        How long the previous credential stays valid after a rotation. Must be shorter than the
+                        interval, unless scheduled rotation is disabled.
                       type: string
                       maxLength: 64
                       default: 24h
@@ -230,7 +235,7 @@ spec:
                         duration(self.gracePeriod) < duration(self.interval)
                       message: rotation.gracePeriod must be shorter than rotation.interval; it is 24h by default, so for 24h or less set gracePeriod too
                 secret:
-                  description: Options for the delivered Secret. Changing them does not replace the credential.
+                  description: Options for the delivered Secret. Changing them does not rotate the credential.
                   type: object
                   properties:
                     cloudName:
@@ -252,21 +257,22 @@ spec:
                         enum: [Env, CloudConf]
                     caFile:
                       description: >-
-                        The absolute path at which your pods mount the key cacert. If Keystone has a private CA, this path is
-                        written into clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf has /etc/config/cacert, and
-                        the other two have no path.
+                        The absolute path at which your pods mount the Secret's cacert key. If Keystone uses a private
+                        CA, this path is written to clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf uses
+                        /etc/config/cacert, and no path is written to clouds.yaml or OS_CACERT.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
-                    CredentialReady reports on the credential, and DeliveryReady on the Secret. Ready is True when both are.
+                    CredentialReady reports the state of the credential, and DeliveryReady the state of the Secret.
+                    Ready is True when both are True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -285,22 +291,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -311,43 +321,46 @@ spec:
                   description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 credentialID:
-                  description: The current credential's id in Keystone.
+                  description: The current credential's ID in Keystone.
                   type: string
                   maxLength: 1024
                 credentialGeneration:
-                  description: The number of the current credential. It starts at 1 and rises with each rotation.
+                  description: >-
+                    The generation of the current credential. It starts at 1 and increases with each rotation.
                   type: integer
                   format: int64
                 credentialExpiresAt:
-                  description: When the current credential expires in Keystone. Absent if it was created without a schedule.
+                  description: >-
+                    When the current credential expires in Keystone. Not set if it was created while scheduled rotation
+                    was disabled.
                   type: string
                   format: date-time
                 deliveredCredentialExpiresAt:
                   description: >-
-                    When the credential in the Secret expires. Present only while the Secret still contains an older
-                    credential than the current one.
+                    When the credential in the Secret expires. Set only while the Secret still contains a previous
+                    credential.
                   type: string
                   format: date-time
                 lastRotation:
-                  description: When the current credential came into use.
+                  description: When the current credential became active.
                   type: string
                   format: date-time
                 nextRotation:
-                  description: When the schedule replaces the credential next. Absent with the schedule off.
+                  description: When the next scheduled rotation is due. Not set if scheduled rotation is disabled.
                   type: string
                   format: date-time
                 previousCredentialID:
-                  description: Keystone's id of the replaced credential, during its grace period.
+                  description: The previous credential's ID in Keystone. Set during its grace period.
                   type: string
                   maxLength: 1024
                 previousCredentialGeneration:
-                  description: Generation of the replaced credential, during its grace period.
+                  description: The generation of the previous credential. Set during its grace period.
                   type: integer
                   format: int64
                 previousCredentialDeleteAt:
                   description: >-
-                    When the grace period ends and the replaced credential is deleted. It is kept longer if the Secret still
-                    contains it.
+                    When the grace period expires and the previous credential is deleted. The credential is kept longer
+                    if the Secret still contains it.
                   type: string
                   format: date-time
                 revokedGeneration:
@@ -355,10 +368,10 @@ spec:
                   type: integer
                   format: int64
                 secretName:
-                  description: Name of the delivered Secret, beside the order.
+                  description: The name of the delivered Secret in the order's namespace.
                   type: string
                 secretKeys:
-                  description: Keys of the delivered Secret.
+                  description: The keys in the delivered Secret.
                   type: array
                   x-kubernetes-list-type: atomic
                   items:

@@ -31,33 +31,33 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one service with its endpoints in the catalog of a ControlPlane that assigns this namespace with
-            allowCatalogEntries (spec.namespaceAssignments). Deleting the order removes both.
+            Registers a service and its endpoints in the Keystone catalog. The ControlPlane must set allowCatalogEntries
+            for this namespace in spec.namespaceAssignments. Deleting the order removes the service and its endpoints.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, KeystoneCatalogEntry.
+              description: The kind of this object, KeystoneCatalogEntry.
               type: string
             metadata:
               type: object
             spec:
-              description: What you order.
+              description: The desired state of the order.
               type: object
               required: [controlPlaneRef, serviceType]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
-                    yet, the order waits. Cannot change after creation.
+                    The ControlPlane to order from. Ask your platform team for its name and namespace. If it does not
+                    exist yet, the order waits for it. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The ControlPlane's metadata.name.
+                      description: The name of the ControlPlane.
                       type: string
                       minLength: 1
                       maxLength: 253
@@ -78,8 +78,8 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneCatalogEntry to move it to another ControlPlane
                 serviceType:
                   description: >-
-                    The type of the service, such as dns. The catalog must not have another service of this type. Cannot
-                    change after creation.
+                    The type of the service, such as dns. The catalog must not have another service of this type.
+                    Immutable.
                   type: string
                   minLength: 1
                   maxLength: 63
@@ -90,8 +90,7 @@ spec:
                     - rule: self == oldSelf
                       message: serviceType is immutable; delete and re-create the KeystoneCatalogEntry to register a different service type
                 serviceName:
-                  description: >-
-                    The name of the service in the catalog. Defaults to metadata.name. Cannot change after creation.
+                  description: The name of the service in the catalog. Defaults to metadata.name. Immutable.
                   type: string
                   minLength: 1
                   maxLength: 255
@@ -103,7 +102,7 @@ spec:
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [interface]
                   items:
-                    description: One address.
+                    description: One endpoint.
                     type: object
                     required: [interface, url]
                     properties:
@@ -131,13 +130,15 @@ spec:
                               url has a percent sign or a placeholder that Keystone cannot expand; remove escapes such as %20, and use only
                               $(project_id)s, $(tenant_id)s, $(user_id)s or $(public_endpoint)s
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: CatalogReady reports on the service with its endpoints. Ready is True when that condition is.
+                  description: >-
+                    CatalogReady reports the state of the service and its endpoints. Ready is True when CatalogReady is
+                    True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -156,22 +157,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -182,11 +187,11 @@ spec:
                   description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 serviceID:
-                  description: The service's id in Keystone, once it exists.
+                  description: The service's ID in Keystone, once it exists.
                   type: string
                   maxLength: 1024
                 endpoints:
-                  description: One entry for each endpoint of the spec.
+                  description: One entry for each endpoint in the spec.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [interface]
@@ -200,11 +205,11 @@ spec:
                         type: string
                         enum: [public, internal, admin]
                       id:
-                        description: The endpoint's id in Keystone, once it exists.
+                        description: The endpoint's ID in Keystone, once it exists.
                         type: string
                         maxLength: 1024
                 serviceName:
-                  description: The service's name in the catalog, once everything is registered.
+                  description: The service's name in the catalog, once the service and its endpoints are registered.
                   type: string
                   maxLength: 255
           x-kubernetes-validations:

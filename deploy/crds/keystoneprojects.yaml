@@ -31,36 +31,36 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one Keystone project, in the admin domain of a ControlPlane that assigns this namespace to its
-            owner (spec.namespaceAssignments), or uses a project that exists. No Secret is delivered: give an ordered
-            user a role on the project with a KeystoneRoleAssignment. Deleting the order deletes the project, unless it
-            is retained or existing. The deletion waits until no KeystoneRoleAssignment and no
-            KeystoneApplicationCredential of this namespace names the order any more.
+            Requests a new Keystone project in the ControlPlane's admin domain, or uses an existing project. The
+            ControlPlane must list this namespace in spec.namespaceAssignments. No Secret is created. To access the
+            project, grant a KeystoneUser a role on it with a KeystoneRoleAssignment. Deleting the order deletes the
+            project, unless it is retained or spec.existing is true. The deletion is blocked while a
+            KeystoneRoleAssignment or KeystoneApplicationCredential in this namespace references the order.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, KeystoneProject.
+              description: The kind of this object, KeystoneProject.
               type: string
             metadata:
               type: object
             spec:
-              description: What you order.
+              description: The desired state of the order.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
-                    yet, the order waits. Cannot change after creation.
+                    The ControlPlane to order from. Ask your platform team for its name and namespace. If it does not
+                    exist yet, the order waits for it. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The ControlPlane's metadata.name.
+                      description: The name of the ControlPlane.
                       type: string
                       minLength: 1
                       maxLength: 253
@@ -81,53 +81,56 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneProject to move it to another ControlPlane
                 projectName:
                   description: >-
-                    The project's name in Keystone. Defaults to metadata.name. Cannot change after creation. Use at most 64
-                    characters: a longer name is accepted here, but the project cannot be created.
+                    The project's name in Keystone. Defaults to metadata.name. Immutable. Use at most 64 characters: a
+                    longer name passes validation, but the project cannot be created.
                   type: string
                   minLength: 1
                   maxLength: 255
                   pattern: ^[^,]+$
                 description:
                   description: >-
-                    The project's description in Keystone. Without this field, the project keeps the description that
-                    it has. Not allowed with existing. A Keystone on MySQL or MariaDB cannot store an emoji.
+                    The project's description in Keystone. If unset, the project keeps its current description. Not
+                    allowed if existing is true. Keystone cannot store emoji when it uses MySQL or MariaDB.
                   type: string
                   minLength: 1
                   maxLength: 255
                 # No default: it would turn into Delete when an older definition or a manifest has dropped the field.
                 deletionPolicy:
                   description: >-
-                    What happens to the project when the order is deleted. Retain leaves it in Keystone, and Delete
-                    deletes it. Without this field it is deleted, unless it was retained before: only Delete takes
-                    Retain back. An existing project always stays.
+                    What happens to the project when the order is deleted. Retain keeps it in Keystone, and Delete
+                    deletes it. If unset, the project is deleted, unless the policy was previously Retain. To undo
+                    Retain, set Delete explicitly. If existing is true, the project is always kept.
                   type: string
                   enum: [Retain, Delete]
                 existing:
                   description: >-
-                    Uses a project that is in Keystone already, and never creates, changes or deletes it. The plane
-                    must list the project in allowedProjects of this namespace's entry.
+                    If true, the order uses a project that already exists in Keystone, and never creates, changes or
+                    deletes it. The ControlPlane must list the project in allowedProjects for this namespace.
                   type: boolean
                 domainName:
-                  description: The domain of an existing project. Defaults to the plane's admin domain. Only allowed with existing.
+                  description: >-
+                    The domain of the existing project. Defaults to the ControlPlane's admin domain. Allowed only if
+                    existing is true.
                   type: string
                   minLength: 1
                   maxLength: 64
                   pattern: ^\S(.*\S)?$
               x-kubernetes-validations:
                 - rule: "!has(self.domainName) || (has(self.existing) && self.existing)"
-                  message: "domainName needs existing: true; a new project is made in the plane's admin domain"
+                  message: >-
+                    domainName needs existing: true; new projects are always created in the ControlPlane's admin domain
                   fieldPath: .domainName
                 - rule: "!has(self.description) || !has(self.existing) || !self.existing"
                   message: "description is not allowed with existing: true, because an existing project is never changed"
                   fieldPath: .description
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: ProjectReady reports on the project. Ready is True when that condition is.
+                  description: ProjectReady reports the state of the project. Ready is True when ProjectReady is True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -146,22 +149,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -172,7 +179,7 @@ spec:
                   description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 projectID:
-                  description: The project's id in Keystone, once it exists.
+                  description: The project's ID in Keystone, once it exists.
                   type: string
                   maxLength: 1024
                 projectName:

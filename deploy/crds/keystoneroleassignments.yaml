@@ -37,24 +37,24 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one Keystone role on an ordered project of the same namespace, for an ordered user or for an existing
-            group. The role must be in allowedRoles of the namespace's entry in the ControlPlane's
-            spec.namespaceAssignments, and the group in its allowedGroups. The order holds the
-            deletion of its KeystoneUser and KeystoneProject. Deleting it unbinds the role, once no
-            KeystoneApplicationCredential names the same user and project.
+            Grants a Keystone role on a KeystoneProject in the same namespace, to either a KeystoneUser or an existing
+            group. This namespace's entry in the ControlPlane's spec.namespaceAssignments must list the role in
+            allowedRoles, and the group in allowedGroups. This order blocks the deletion of its KeystoneUser and
+            KeystoneProject. Deleting the order revokes the role, once no KeystoneApplicationCredential references the
+            same user and project.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, KeystoneRoleAssignment.
+              description: The kind of this object, KeystoneRoleAssignment.
               type: string
             metadata:
               type: object
             spec:
-              description: What you order.
+              description: The desired state of the order.
               type: object
               required: [controlPlaneRef, projectRef, role]
               x-kubernetes-validations:
@@ -66,14 +66,14 @@ spec:
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
-                    yet, the order waits. Cannot change after creation. The orders in userRef and projectRef must name the
-                    same ControlPlane.
+                    The ControlPlane to order from. Ask your platform team for its name and namespace. If it does not
+                    exist yet, the order waits for it. Immutable. The orders in userRef and projectRef must reference
+                    the same ControlPlane.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The ControlPlane's metadata.name.
+                      description: The name of the ControlPlane.
                       type: string
                       minLength: 1
                       maxLength: 253
@@ -94,13 +94,12 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneRoleAssignment to move it to another ControlPlane
                 userRef:
                   description: >-
-                    The KeystoneUser in this namespace that gets the role. Set either userRef or group. Cannot change after
-                    creation.
+                    The KeystoneUser in this namespace that gets the role. Set either userRef or group. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The KeystoneUser's metadata.name.
+                      description: The name of the KeystoneUser.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -109,8 +108,8 @@ spec:
                       message: userRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another user
                 group:
                   description: >-
-                    An existing Keystone group whose members get the role. The ControlPlane must list it, in the same
-                    spelling, in allowedGroups for this namespace. Set either userRef or group. Cannot change after creation.
+                    An existing Keystone group whose members get the role. It must exactly match an entry in the
+                    ControlPlane's allowedGroups for this namespace. Set either userRef or group. Immutable.
                   type: object
                   required: [name]
                   properties:
@@ -130,13 +129,12 @@ spec:
                     - rule: self == oldSelf
                       message: group is immutable; delete and re-create the KeystoneRoleAssignment to bind another group
                 projectRef:
-                  description: >-
-                    The KeystoneProject in this namespace on which the role is granted. Cannot change after creation.
+                  description: The KeystoneProject in this namespace on which the role is granted. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The KeystoneProject's metadata.name.
+                      description: The name of the KeystoneProject.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -145,9 +143,9 @@ spec:
                       message: projectRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another project
                 role:
                   description: >-
-                    The name of the Keystone role. The ControlPlane must list it, in the same spelling, in allowedRoles for
-                    this namespace. Cannot change after creation. A name with more than 64 characters is accepted here, but
-                    cannot be granted.
+                    The name of the Keystone role. It must exactly match an entry in the ControlPlane's allowedRoles for
+                    this namespace. Immutable. A name longer than 64 characters passes validation, but the role cannot
+                    be granted.
                   type: string
                   minLength: 1
                   maxLength: 255
@@ -156,13 +154,15 @@ spec:
                     - rule: self == oldSelf
                       message: role is immutable; delete and re-create the KeystoneRoleAssignment to assign another role
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: AssignmentReady reports on the role. Ready is True when that condition is.
+                  description: >-
+                    AssignmentReady reports the state of the role assignment. Ready is True when AssignmentReady is
+                    True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -181,22 +181,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -207,19 +211,19 @@ spec:
                   description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 roleID:
-                  description: The role's id in Keystone, once the role is assigned.
+                  description: The role's ID in Keystone, once the role is assigned.
                   type: string
                   maxLength: 1024
                 userID:
-                  description: The user's id in Keystone, once the role is assigned.
+                  description: The user's ID in Keystone, once the role is assigned.
                   type: string
                   maxLength: 1024
                 groupID:
-                  description: The group's id in Keystone, once the role is assigned.
+                  description: The group's ID in Keystone, once the role is assigned.
                   type: string
                   maxLength: 1024
                 projectID:
-                  description: The project's id in Keystone, once the role is assigned.
+                  description: The project's ID in Keystone, once the role is assigned.
                   type: string
                   maxLength: 1024
           x-kubernetes-validations:

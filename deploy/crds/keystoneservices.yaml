@@ -32,36 +32,37 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Registers a service with the Keystone of a ControlPlane: its entry in the service catalog, an account that it
-            logs in with, or both. The account's credentials are delivered beside this object, in the Secret
-            <metadata.name>-credentials. The plane's own namespace, its services' namespaces and those that its
-            spec.korc.serviceRegistrations.allowedNamespaces lists may register. Deleting the object deletes what it made
-            or took over; a project that it only references stays.
+            Registers a service with a ControlPlane's Keystone by creating a catalog entry, a service account, or both.
+            The account's credentials are written to the Secret <metadata.name>-credentials in the same namespace.
+            KeystoneServices are allowed in the ControlPlane's namespace, in the namespaces of its services, and in
+            those listed in its spec.korc.serviceRegistrations.allowedNamespaces. Deleting the order deletes the
+            resources that it created or adopted. A project that it only references is kept.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, KeystoneService.
+              description: The kind of this object, KeystoneService.
               type: string
             metadata:
               type: object
             spec:
-              description: What you order. Set catalog, account, or both. Either can be added or removed later.
+              description: >-
+                The desired state of the order. Set catalog, account, or both. Either can be added or removed later.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
-                    yet, the order waits. Cannot change after creation.
+                    The ControlPlane to order from. Ask your platform team for its name and namespace. If it does not
+                    exist yet, the order waits for it. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The ControlPlane's metadata.name.
+                      description: The name of the ControlPlane.
                       type: string
                       minLength: 1
                       maxLength: 253
@@ -80,8 +81,7 @@ spec:
                   required: [serviceType]
                   properties:
                     serviceType:
-                      description: >-
-                        The type of the service, such as image. It cannot be identity. Cannot change after creation.
+                      description: The type of the service, such as image. It cannot be identity. Immutable.
                       type: string
                       minLength: 1
                       maxLength: 63
@@ -92,15 +92,15 @@ spec:
                         - rule: self == oldSelf
                           message: serviceType is immutable; delete and re-create the KeystoneService to register another type
                     serviceName:
-                      description: >-
-                        The name of the service in the catalog. Defaults to metadata.name. Cannot change after creation.
+                      description: The name of the service in the catalog. Defaults to metadata.name. Immutable.
                       type: string
                       minLength: 1
                       maxLength: 255
                       pattern: ^[^,]+$
                     adopt:
                       description: >-
-                        If true, an existing service of this type and name is taken over. It is then deleted with the order.
+                        If true, the order adopts an existing service with this type and name. The adopted service is
+                        deleted when the order is deleted.
                       type: boolean
                     endpoints:
                       description: The service's URLs, at most one for each interface. The list may be empty.
@@ -109,7 +109,7 @@ spec:
                       x-kubernetes-list-type: map
                       x-kubernetes-list-map-keys: [interface]
                       items:
-                        description: One address.
+                        description: One endpoint.
                         type: object
                         required: [interface, url]
                         properties:
@@ -137,19 +137,21 @@ spec:
                                   url has a percent sign or a placeholder that Keystone cannot expand; remove escapes such as %20, and use only
                                   $(project_id)s, $(tenant_id)s, $(user_id)s or $(public_endpoint)s
                     registeredLimits:
-                      description: Not served. CatalogReady is False while it is set, unless CobaltCore has given this order a system role.
+                      description: >-
+                        Not supported. CatalogReady is False while this field is set, unless CobaltCore has already
+                        granted this order a system role.
                       type: array
                       items:
-                        description: One limit, with resourceName and defaultLimit. It is stored as it is written.
+                        description: One limit, with resourceName and defaultLimit. It is stored unchanged.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                 account:
-                  description: The account that the service logs in with.
+                  description: The Keystone account that the service authenticates with.
                   type: object
                   required: [project]
                   properties:
                     userName:
-                      description: The user's name in Keystone. Defaults to metadata.name. Cannot change after creation.
+                      description: The user's name in Keystone. Defaults to metadata.name. Immutable.
                       type: string
                       minLength: 1
                       maxLength: 255
@@ -163,10 +165,12 @@ spec:
                       maxLength: 255
                       pattern: ^[^,]+$
                     adopt:
-                      description: If true, an existing user of this name is taken over. It is then deleted with the order.
+                      description: >-
+                        If true, the order adopts an existing user with this name. The adopted user is deleted when the
+                        order is deleted.
                       type: boolean
                     project:
-                      description: The project that the account works in. Cannot change.
+                      description: The project that the account is scoped to. Immutable.
                       type: object
                       required: [name]
                       properties:
@@ -181,19 +185,19 @@ spec:
                               message: project.name is immutable; delete and re-create the KeystoneService to use another project
                         create:
                           description: >-
-                            If true, the project is created, and is deleted with the order. Otherwise it must exist already,
-                            and is never deleted.
+                            If true, the operator creates the project, and deletes it when the order is deleted.
+                            Otherwise, the project must already exist and is never deleted.
                           type: boolean
                       x-kubernetes-validations:
                         # Absent and false mean the same.
                         - rule: (has(self.create) && self.create) == (has(oldSelf.create) && oldSelf.create)
                           message: project.create is immutable; delete and re-create the KeystoneService to change who owns the project
                     roles:
-                      description: Roles of the user on the project. Each must exist in Keystone.
+                      description: The roles to grant the user on the project. Each role must exist in Keystone.
                       type: array
                       maxItems: 32
                       items:
-                        description: The name of a role. K-ORC itself takes at most 64 characters.
+                        description: The name of a role. K-ORC accepts at most 64 characters.
                         type: string
                         minLength: 1
                         maxLength: 255
@@ -206,15 +210,16 @@ spec:
                         type: string
                     credentialType:
                       description: >-
-                        The kind of login in the Secret. Defaults to Password, and can change at any time. A replaced
-                        password stops working at once. A replaced ApplicationCredential works for rotation.gracePeriod. An
-                        ApplicationCredential needs at least one entry in roles.
+                        The type of credential in the Secret. Defaults to Password, and can be changed at any time.
+                        After a rotation, the previous password stops working immediately, whereas the previous
+                        application credential stays valid for rotation.gracePeriod. ApplicationCredential requires at
+                        least one entry in roles.
                       type: string
                       enum: [Password, ApplicationCredential]
                     # The operator applies the defaults of the durations, so that a stored object reads back as it was written.
                     rotation:
                       description: >-
-                        The schedule on which the delivered credential is replaced. Write durations in hours, minutes and
+                        The rotation schedule for the delivered credential. Specify durations in hours, minutes and
                         seconds, such as 720h or 1h30m.
                       type: object
                       properties:
@@ -225,8 +230,8 @@ spec:
                           default: Manual
                         interval:
                           description: >-
-                            The time between two credentials if mode is Scheduled, from 1m to 87600h. Defaults to 720h. 0s
-                            turns the schedule off.
+                            The time between rotations if mode is Scheduled, from 1m to 87600h. Defaults to 720h. 0s
+                            disables scheduled rotation.
                           type: string
                           maxLength: 64
                           x-kubernetes-validations:
@@ -244,8 +249,8 @@ spec:
                               message: rotation.interval is at most 87600h
                         gracePeriod:
                           description: >-
-                            How long a replaced application credential still works. Defaults to 24h. It must be shorter than
-                            the interval, unless that is 0s. Ignored for a password.
+                            How long the previous application credential stays valid after a rotation. Defaults to 24h.
+                            Must be shorter than the interval, unless the interval is 0s. Ignored for passwords.
                           type: string
                           maxLength: 64
                           x-kubernetes-validations:
@@ -276,7 +281,7 @@ spec:
                       message: domainName is immutable; delete and re-create the KeystoneService to move its account to another domain
                       fieldPath: .domainName
                 secret:
-                  description: Options for the delivered Secret. Changing them does not replace the credential.
+                  description: Options for the delivered Secret. Changing them does not rotate the credential.
                   type: object
                   properties:
                     cloudName:
@@ -298,27 +303,27 @@ spec:
                         enum: [Env, CloudConf]
                     caFile:
                       description: >-
-                        The absolute path at which your pods mount the key cacert. If Keystone has a private CA, this path is
-                        written into clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf has /etc/config/cacert, and
-                        the other two have no path.
+                        The absolute path at which your pods mount the Secret's cacert key. If Keystone uses a private
+                        CA, this path is written to clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf uses
+                        /etc/config/cacert, and no path is written to clouds.yaml or OS_CACERT.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$
               x-kubernetes-validations:
                 - rule: "!has(self.secret) || has(self.account)"
-                  message: spec.secret needs spec.account, because only an account is delivered
+                  message: spec.secret needs spec.account, because a Secret is created only for an account
                 - rule: has(self.catalog) || has(self.account)
                   message: at least one of spec.catalog or spec.account must be set
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
-                    CatalogReady reports on spec.catalog, and AccountReady on spec.account. Each is True if its part is not
-                    ordered. Ready is True when both are.
+                    CatalogReady reports the state of spec.catalog, and AccountReady the state of spec.account. If one
+                    of these fields is not set, its condition is True. Ready is True when both are True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -337,22 +342,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -363,22 +372,22 @@ spec:
                   description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 catalog:
-                  description: The state of spec.catalog. Absent if that is not set.
+                  description: The state of the catalog entry. Present only if spec.catalog is set.
                   type: object
                   properties:
                     serviceID:
-                      description: The service's id in Keystone, once it exists.
+                      description: The service's ID in Keystone, once it exists.
                       type: string
                       maxLength: 1024
                     otherServiceIDs:
-                      description: The ids of up to three other services that have this type or an alias of it.
+                      description: The IDs of up to three other services that have this type or an alias of it.
                       type: array
                       items:
-                        description: One id.
+                        description: One ID.
                         type: string
                         maxLength: 1024
                     endpoints:
-                      description: One entry for each endpoint of the spec.
+                      description: One entry for each endpoint in the spec.
                       type: array
                       x-kubernetes-list-type: map
                       x-kubernetes-list-map-keys: [interface]
@@ -392,44 +401,47 @@ spec:
                             type: string
                             enum: [public, internal, admin]
                           id:
-                            description: The endpoint's id in Keystone, once it exists.
+                            description: The endpoint's ID in Keystone, once it exists.
                             type: string
                             maxLength: 1024
                 account:
-                  description: The state of spec.account. Absent if that is not set.
+                  description: The state of the account. Present only if spec.account is set.
                   type: object
                   properties:
                     secretName:
-                      description: The Secret in this namespace that the credentials are delivered in.
+                      description: The name of the Secret in this namespace that contains the credentials.
                       type: string
                     userID:
-                      description: The user's id in Keystone, once it exists.
+                      description: The user's ID in Keystone, once it exists.
                       type: string
                       maxLength: 1024
                     projectID:
-                      description: The project's id in Keystone, once it is known.
+                      description: The project's ID in Keystone, once it is known.
                       type: string
                       maxLength: 1024
                     passwordGeneration:
                       description: >-
-                        The number of the password that was requested last, starting at 1. It works and is in the Secret when
-                        AccountReady is True.
+                        The generation of the most recently requested password, starting at 1. When AccountReady is
+                        True, that password is valid and is in the Secret.
                       type: integer
                       format: int64
                     passwordExpiresAt:
-                      description: When Keystone stops accepting the password. Absent if it does not expire.
+                      description: When the password expires in Keystone. Not set if it does not expire.
                       type: string
                       format: date-time
                     lastPasswordRotation:
-                      description: When a new password was last asked for.
+                      description: When a new password was last requested.
                       type: string
                       format: date-time
                     nextPasswordRotation:
-                      description: When the schedule replaces the password next. Absent without a schedule.
+                      description: >-
+                        When the next scheduled password rotation is due. Not set if scheduled rotation is disabled.
                       type: string
                       format: date-time
                     scheduledFrom:
-                      description: The start of the first interval, if the schedule was turned on for an existing account.
+                      description: >-
+                        The start of the first rotation interval, if scheduled rotation was enabled for an existing
+                        account.
                       type: string
                       format: date-time
                     unknownChildren:
@@ -438,51 +450,55 @@ spec:
                         the order is deleted.
                       type: array
                       items:
-                        description: Kind, namespace and name of one object.
+                        description: The kind, namespace and name of an object.
                         type: string
                     applicationCredential:
-                      description: The state of the account's application credential, with credentialType ApplicationCredential.
+                      description: >-
+                        The state of the account's application credential, if credentialType is ApplicationCredential.
                       type: object
                       properties:
                         credentialID:
-                          description: The current credential's id in Keystone.
+                          description: The current credential's ID in Keystone.
                           type: string
                           maxLength: 1024
                         credentialGeneration:
-                          description: The number of the current credential. It starts at 1 and rises with each rotation.
+                          description: >-
+                            The generation of the current credential. It starts at 1 and increases with each rotation.
                           type: integer
                           format: int64
                         credentialExpiresAt:
                           description: >-
-                            When the current credential expires in Keystone. Absent if it was created without a schedule.
+                            When the current credential expires in Keystone. Not set if it was created while scheduled
+                            rotation was disabled.
                           type: string
                           format: date-time
                         deliveredCredentialExpiresAt:
                           description: >-
-                            When the credential in the Secret expires. Present only while the Secret still contains an older
-                            credential than the current one.
+                            When the credential in the Secret expires. Set only while the Secret still contains a
+                            previous credential.
                           type: string
                           format: date-time
                         lastRotation:
-                          description: When the current credential came into use.
+                          description: When the current credential became active.
                           type: string
                           format: date-time
                         nextRotation:
-                          description: When the schedule replaces the credential next. Absent with the schedule off.
+                          description: >-
+                            When the next scheduled rotation is due. Not set if scheduled rotation is disabled.
                           type: string
                           format: date-time
                         previousCredentialID:
-                          description: Keystone's id of the replaced credential, during its grace period.
+                          description: The previous credential's ID in Keystone. Set during its grace period.
                           type: string
                           maxLength: 1024
                         previousCredentialGeneration:
-                          description: Generation of the replaced credential, during its grace period.
+                          description: The generation of the previous credential. Set during its grace period.
                           type: integer
                           format: int64
                         previousCredentialDeleteAt:
                           description: >-
-                            When the grace period ends and the replaced credential is deleted. It is kept longer if the
-                            Secret still contains it.
+                            When the grace period expires and the previous credential is deleted. The credential is kept
+                            longer if the Secret still contains it.
                           type: string
                           format: date-time
                         revokedGeneration:

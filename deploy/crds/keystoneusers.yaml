@@ -32,36 +32,36 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one Keystone user, in the admin domain of a ControlPlane that assigns this namespace to its owner
-            (spec.namespaceAssignments). The password is delivered as the Secret <name>-credentials and rotated on a
-            schedule. The login is unscoped unless secret.projectRef names a project on which the user has a role.
-            Deleting the order deletes the user, once no KeystoneRoleAssignment and no KeystoneApplicationCredential of
-            this namespace names the order any more.
+            Requests a Keystone user in the ControlPlane's admin domain. The ControlPlane must list this namespace in
+            spec.namespaceAssignments. The operator writes the password to the Secret <name>-credentials and rotates it
+            on a schedule. The credential is unscoped unless secret.projectRef references a project on which the user
+            has a role. Deleting the order deletes the user. The deletion is blocked while a KeystoneRoleAssignment or
+            KeystoneApplicationCredential in this namespace references the order.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, KeystoneUser.
+              description: The kind of this object, KeystoneUser.
               type: string
             metadata:
               type: object
             spec:
-              description: What you order.
+              description: The desired state of the order.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
-                    yet, the order waits. Cannot change after creation.
+                    The ControlPlane to order from. Ask your platform team for its name and namespace. If it does not
+                    exist yet, the order waits for it. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The ControlPlane's metadata.name.
+                      description: The name of the ControlPlane.
                       type: string
                       minLength: 1
                       maxLength: 253
@@ -82,16 +82,17 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneUser to move it to another ControlPlane
                 userName:
                   description: >-
-                    The user's name in Keystone. Defaults to metadata.name. Cannot change after creation. The name must be
-                    unused, because an existing user is never taken over.
+                    The user's name in Keystone. Defaults to metadata.name. Immutable. The name must not be in use,
+                    because the operator never adopts an existing user for this kind.
                   type: string
                   minLength: 1
                   maxLength: 255
                   pattern: ^[^,]+$
                 passwordGeneration:
                   description: >-
-                    Set this above status.passwordGeneration to replace the password now. Scheduled rotations raise only the
-                    number in the status. Lowering or removing the field has no effect. At most 1000000000.
+                    Set this higher than status.passwordGeneration to rotate the password immediately. Scheduled
+                    rotations increment only the value in the status. Lowering or removing this field has no effect. The
+                    maximum is 1000000000.
                   type: integer
                   format: int64
                   minimum: 1
@@ -103,15 +104,16 @@ spec:
                       message: passwordGeneration is at most 1000000000
                 rotation:
                   description: >-
-                    The schedule on which the password is replaced. Write durations in hours, minutes and seconds, such as
+                    The rotation schedule for the password. Specify durations in hours, minutes and seconds, such as
                     720h or 1h30m.
                   type: object
                   default: {}
                   properties:
                     interval:
                       description: >-
-                        Time between two passwords, from 1m to 87600h. 0s turns the schedule off. The old password stops
-                        working at once, so unattended clients should use a KeystoneApplicationCredential.
+                        The time between rotations, from 1m to 87600h. 0s disables scheduled rotation. The previous
+                        password stops working immediately after a rotation, so workloads should use a
+                        KeystoneApplicationCredential instead.
                       type: string
                       maxLength: 64
                       default: 720h
@@ -129,7 +131,7 @@ spec:
                             duration(self) <= duration('87600h')
                           message: rotation.interval is at most 87600h
                 secret:
-                  description: Options for the delivered Secret. Changing them does not replace the credential.
+                  description: Options for the delivered Secret. Changing them does not rotate the credential.
                   type: object
                   properties:
                     cloudName:
@@ -141,13 +143,13 @@ spec:
                       maxLength: 255
                     projectRef:
                       description: >-
-                        A KeystoneProject in this namespace. The delivered login is scoped to that project, and is first
-                        delivered when the user has a role on it. If unset, the login is unscoped.
+                        A KeystoneProject in this namespace to scope the credential to. The Secret is not created until
+                        the user has a role on that project. If unset, the credential is unscoped.
                       type: object
                       required: [name]
                       properties:
                         name:
-                          description: The KeystoneProject's metadata.name.
+                          description: The name of the KeystoneProject.
                           type: string
                           minLength: 1
                           maxLength: 253
@@ -163,20 +165,22 @@ spec:
                         enum: [Env, CloudConf]
                     caFile:
                       description: >-
-                        The absolute path at which your pods mount the key cacert. If Keystone has a private CA, this path is
-                        written into clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf has /etc/config/cacert, and
-                        the other two have no path.
+                        The absolute path at which your pods mount the Secret's cacert key. If Keystone uses a private
+                        CA, this path is written to clouds.yaml, OS_CACERT and cloud.conf. If unset, cloud.conf uses
+                        /etc/config/cacert, and no path is written to clouds.yaml or OS_CACERT.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
-                  description: UserReady reports on the user, and DeliveryReady on the Secret. Ready is True when both are.
+                  description: >-
+                    UserReady reports the state of the user, and DeliveryReady the state of the Secret. Ready is True
+                    when both are True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -195,22 +199,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -221,15 +229,15 @@ spec:
                   description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 userID:
-                  description: The user's id in Keystone, once it exists.
+                  description: The user's ID in Keystone, once it exists.
                   type: string
                   maxLength: 1024
                 passwordGeneration:
-                  description: The number of the current password. It starts at 1 and rises with each rotation.
+                  description: The generation of the current password. It starts at 1 and increases with each rotation.
                   type: integer
                   format: int64
                 passwordExpiresAt:
-                  description: When Keystone stops accepting the password. Absent if it does not expire.
+                  description: When the password expires in Keystone. Not set if it does not expire.
                   type: string
                   format: date-time
                 lastPasswordRotation:
@@ -237,14 +245,16 @@ spec:
                   type: string
                   format: date-time
                 nextPasswordRotation:
-                  description: When the schedule replaces the password next. Absent with the schedule off and before the first password.
+                  description: >-
+                    When the next scheduled password rotation is due. Not set if scheduled rotation is disabled or the
+                    user has no password yet.
                   type: string
                   format: date-time
                 secretName:
-                  description: Name of the delivered Secret, beside the order.
+                  description: The name of the delivered Secret in the order's namespace.
                   type: string
                 secretKeys:
-                  description: Keys of the delivered Secret.
+                  description: The keys in the delivered Secret.
                   type: array
                   x-kubernetes-list-type: atomic
                   items:

@@ -32,37 +32,36 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one schema on the MariaDB that the services of a ControlPlane share, and a credential for it: a
-            Secret <name>-credentials beside the order, with host, port, database, username and password (and ca.crt
-            where the database speaks TLS). The ControlPlane has to assign this namespace to its owner
-            (spec.namespaceAssignments). The credential is replaced every 24 hours and works for 48, so its consumer
-            reads the Secret at least daily. Deleting the order revokes the credential; deletionPolicy says what
-            becomes of the schema.
+            Requests a schema on the ControlPlane's shared MariaDB, and a credential for it. The ControlPlane must list
+            this namespace in spec.namespaceAssignments. The operator writes host, port, database, username and password
+            (and ca.crt if the database uses TLS) to the Secret <name>-credentials in the same namespace. The credential
+            is rotated every 24 hours and is valid for 48 hours, so your workload must reload the Secret at least once a
+            day. Deleting the order revokes the credential, and deletionPolicy determines whether the schema is kept.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, MariaDBDatabase.
+              description: The kind of this object, MariaDBDatabase.
               type: string
             metadata:
               type: object
             spec:
-              description: What you order.
+              description: The desired state of the order.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
-                    yet, the order waits. Cannot change after creation.
+                    The ControlPlane to order from. Ask your platform team for its name and namespace. If it does not
+                    exist yet, the order waits for it. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The ControlPlane's metadata.name.
+                      description: The name of the ControlPlane.
                       type: string
                       minLength: 1
                       maxLength: 253
@@ -83,22 +82,22 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the MariaDBDatabase to move it to another ControlPlane
                 databaseName:
                   description: >-
-                    The name of the schema. Defaults to metadata.name, with each - replaced by _. Cannot change after
-                    creation. The name must be unused, and cannot be that of a system schema or of Keystone's. Each _
-                    counts twice towards the limit of 64 characters.
+                    The name of the schema. Defaults to metadata.name, with hyphens replaced by underscores. Immutable.
+                    The name must not be in use, and must not be the name of a system schema or of Keystone's schema.
+                    Each underscore counts twice toward the limit of 64 characters.
                   type: string
                   minLength: 1
                   maxLength: 64
                   pattern: ^[A-Za-z0-9_]+$
                 deletionPolicy:
                   description: >-
-                    What happens to the schema when the order is deleted. Retain keeps it with its data, and Delete drops it.
-                    Can change at any time before the deletion.
+                    What happens to the schema when the order is deleted. Retain keeps the schema and its data, and
+                    Delete drops it. Can be changed at any time before the order is deleted.
                   type: string
                   enum: [Retain, Delete]
                   default: Retain
                 secret:
-                  description: Options for the delivered Secret. Changing them does not replace the credential.
+                  description: Options for the delivered Secret. Changing them does not rotate the credential.
                   type: object
                   properties:
                     formats:
@@ -112,21 +111,21 @@ spec:
                         enum: [URL]
                     caFile:
                       description: >-
-                        The absolute path at which your pods mount the key ca.crt. If the database uses TLS, this path is
-                        written into the URL as ssl_ca. Without it, the URL does not enforce TLS.
+                        The absolute path at which your pods mount the Secret's ca.crt key. If the database uses TLS,
+                        this path is added to the URL as ssl_ca. If unset, the URL does not enforce TLS.
                       type: string
                       maxLength: 1024
                       pattern: ^/[^\x00-\x1f]*$
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
-                    DatabaseReady reports on the schema with its user, and DeliveryReady on the Secret. Ready is True when
-                    both are.
+                    DatabaseReady reports the state of the schema and its database user, and DeliveryReady the state of
+                    the Secret. Ready is True when both are True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -145,22 +144,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -171,7 +174,7 @@ spec:
                   description: The last value of the annotation c5c3.io/resync-requested-at that the operator has acted on.
                   type: string
                 databaseName:
-                  description: Name of the schema, once it exists.
+                  description: The name of the schema, once it exists.
                   type: string
                   maxLength: 64
                 roleName:
@@ -194,10 +197,10 @@ spec:
                   type: string
                   format: date-time
                 secretName:
-                  description: Name of the delivered Secret, beside the order.
+                  description: The name of the delivered Secret in the order's namespace.
                   type: string
                 secretKeys:
-                  description: Keys of the delivered Secret.
+                  description: The keys in the delivered Secret.
                   type: array
                   x-kubernetes-list-type: atomic
                   items:

@@ -33,34 +33,35 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one vhost on the managed RabbitMQ of a ControlPlane that assigns this namespace (spec.namespaceAssignments),
-            and a user for that vhost alone. Its transport URL is delivered as the Secret <name>-credentials, and the user is
-            replaced on a schedule, with an overlap. Restart the workload when the Secret changes.
+            Requests a vhost on the ControlPlane's managed RabbitMQ, and a RabbitMQ user that can access only that
+            vhost. The ControlPlane must list this namespace in spec.namespaceAssignments. The operator writes the
+            transport URL to the Secret <name>-credentials. It replaces the user on a schedule, keeping the previous one
+            valid for a grace period. Restart your workload when the Secret changes.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, RabbitMQVhost.
+              description: The kind of this object, RabbitMQVhost.
               type: string
             metadata:
               type: object
             spec:
-              description: What you order.
+              description: The desired state of the order.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane to order from. Your platform team tells you its name and namespace. If it does not exist
-                    yet, the order waits. Cannot change after creation.
+                    The ControlPlane to order from. Ask your platform team for its name and namespace. If it does not
+                    exist yet, the order waits for it. Immutable.
                   type: object
                   required: [name]
                   properties:
                     name:
-                      description: The ControlPlane's metadata.name.
+                      description: The name of the ControlPlane.
                       type: string
                       minLength: 1
                       maxLength: 253
@@ -81,9 +82,9 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the RabbitMQVhost to move it to another ControlPlane
                 passwordGeneration:
                   description: >-
-                    Set this above status.passwordGeneration to replace the user now. Older users are then deleted after the
-                    grace period, even if clients are connected. Lowering or removing the field has no effect. At most
-                    1000000000.
+                    Set this higher than status.passwordGeneration to replace the RabbitMQ user immediately. Previous
+                    users are then deleted after the grace period, even if clients are still connected. Lowering or
+                    removing this field has no effect. The maximum is 1000000000.
                   type: integer
                   format: int64
                   minimum: 1
@@ -95,13 +96,13 @@ spec:
                       message: passwordGeneration is at most 1000000000
                 rotation:
                   description: >-
-                    The schedule on which the user is replaced. Write durations in hours, minutes and seconds, such as 720h
-                    or 1h30m.
+                    The rotation schedule. Each rotation creates a new RabbitMQ user. Specify durations in hours,
+                    minutes and seconds, such as 720h or 1h30m.
                   type: object
                   default: {}
                   properties:
                     interval:
-                      description: Time between two users, from 1m to 87600h. 0s turns the schedule off.
+                      description: The time between rotations, from 1m to 87600h. 0s disables scheduled rotation.
                       type: string
                       maxLength: 64
                       default: 720h
@@ -120,8 +121,8 @@ spec:
                           message: rotation.interval is at most 87600h
                     gracePeriod:
                       description: >-
-                        How long a replaced user works at least. Shorter than the interval, unless the
-                        schedule is off.
+                        The minimum time that the previous RabbitMQ user stays valid after a rotation. Must be shorter
+                        than the interval, unless scheduled rotation is disabled.
                       type: string
                       maxLength: 64
                       default: 24h
@@ -151,15 +152,15 @@ spec:
                   enum: [Retain, Delete]
                   default: Retain
             status:
-              description: The observed state. Written by the operator alone.
+              description: The observed state. Only the operator writes it.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
-                    VhostReady reports on the vhost with its user, and DeliveryReady on the Secret. Ready is True when both
-                    are.
+                    VhostReady reports the state of the vhost and its RabbitMQ user, and DeliveryReady the state of the
+                    Secret. Ready is True when both are True.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
@@ -178,22 +179,26 @@ spec:
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        description: >-
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
                 observedGeneration:
@@ -208,7 +213,7 @@ spec:
                   type: string
                   maxLength: 255
                 username:
-                  description: The name of the current user.
+                  description: The name of the current RabbitMQ user.
                   type: string
                   maxLength: 255
                 host:
@@ -220,23 +225,24 @@ spec:
                   type: integer
                   format: int32
                 passwordGeneration:
-                  description: The number of the current user. It starts at 1 and rises with each rotation.
+                  description: >-
+                    The generation of the current RabbitMQ user. It starts at 1 and increases with each rotation.
                   type: integer
                   format: int64
                 lastRotation:
-                  description: When the current user came into use.
+                  description: When the current RabbitMQ user became active.
                   type: string
                   format: date-time
                 nextRotation:
-                  description: When the schedule replaces the user next. Absent with the schedule off.
+                  description: When the next scheduled rotation is due. Not set if scheduled rotation is disabled.
                   type: string
                   format: date-time
                 previousPasswordGeneration:
-                  description: Generation of the replaced user, during its grace period.
+                  description: The generation of the previous RabbitMQ user. Set during its grace period.
                   type: integer
                   format: int64
                 previousPasswordDeleteAt:
-                  description: When the grace period ends.
+                  description: When the grace period of the previous RabbitMQ user expires.
                   type: string
                   format: date-time
                 revokedGeneration:
@@ -244,17 +250,19 @@ spec:
                   type: integer
                   format: int64
                 connectedUsers:
-                  description: Replaced users that are kept after their grace period, because clients are connected with them.
+                  description: >-
+                    Previous RabbitMQ users that are kept past their grace period, because clients are still connected
+                    with them.
                   type: array
                   x-kubernetes-list-type: atomic
                   items:
                     description: One user.
                     type: string
                 secretName:
-                  description: Name of the delivered Secret, beside the order.
+                  description: The name of the delivered Secret in the order's namespace.
                   type: string
                 secretKeys:
-                  description: Keys of the delivered Secret.
+                  description: The keys in the delivered Secret.
                   type: array
                   x-kubernetes-list-type: atomic
                   items:

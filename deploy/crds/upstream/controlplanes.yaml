@@ -1,5 +1,6 @@
-# The part of CobaltCore's ControlPlane that this product reads. The chart installs it with planes.serve. Where CobaltCore
-# operator runs, its own CRD rules. Whatever is not listed here is kept as it is, so that a full ControlPlane is admitted and read back unharmed.
+# The subset of CobaltCore's ControlPlane that c5c3-orders reads. The chart installs it if planes.serve is set. Clusters
+# that run the CobaltCore operator use its CRD instead. Unknown fields are preserved, so a full ControlPlane is accepted
+# and stored unchanged.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -26,20 +27,21 @@ spec:
         - {name: Message, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].message"}
       schema:
         openAPIV3Schema:
+          # Do not reword this description. `c5c3-orders install` uses it to tell this CRD from CobaltCore's.
           description: One OpenStack control plane. Orders name it, and its spec says which namespaces may order from it.
           type: object
           required: [spec]
           properties:
             apiVersion:
-              description: Version of this API, c5c3.io/v1alpha1.
+              description: The API version of this object, c5c3.io/v1alpha1.
               type: string
             kind:
-              description: Kind of this object, ControlPlane.
+              description: The kind of this object, ControlPlane.
               type: string
             metadata:
               type: object
             spec:
-              description: What the plane consists of and whom it serves.
+              description: The components of the ControlPlane, and the namespaces that may order from it.
               type: object
               x-kubernetes-preserve-unknown-fields: true
               required: [openStackRelease]
@@ -49,7 +51,7 @@ spec:
                   type: string
                   pattern: ^\d{4}\.[12]$
                 region:
-                  description: The Keystone region that tenants receive. It cannot be changed.
+                  description: The Keystone region that is written to tenants' credentials. Immutable.
                   type: string
                   minLength: 1
                   maxLength: 255
@@ -60,8 +62,8 @@ spec:
                       message: region is immutable
                 secretStoreRef:
                   description: >-
-                    The store of External Secrets that leads to OpenBao. Without it, each namespace uses its own
-                    SecretStore openbao-tenant-store.
+                    The External Secrets store that connects to OpenBao. If unset, each namespace uses its own
+                    SecretStore named openbao-tenant-store.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   required: [name]
@@ -72,11 +74,13 @@ spec:
                       enum: [ClusterSecretStore, SecretStore]
                       default: ClusterSecretStore
                     name:
-                      description: The store's metadata.name.
+                      description: The name of the store.
                       type: string
                       minLength: 1
                 infrastructure:
-                  description: The database and the broker. Forbidden with an External Keystone, and required otherwise.
+                  description: >-
+                    The database server and the message broker. Forbidden if services.keystone.mode is External, and
+                    required otherwise.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
@@ -86,83 +90,92 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                       properties: &database
                         clusterRef:
-                          description: A MariaDB of mariadb-operator, in the plane's namespace. Set either this or host. Databases can be ordered only with this.
+                          description: >-
+                            A mariadb-operator MariaDB in the ControlPlane's namespace. Set either clusterRef or host.
+                            MariaDBDatabase orders require clusterRef.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             name:
-                              description: The MariaDB's metadata.name.
+                              description: The name of the MariaDB.
                               type: string
                         host:
-                          description: For CobaltCore, the address of a database server outside the cluster.
+                          description: The address of a database server outside the cluster. Used by CobaltCore.
                           type: string
                           minLength: 1
                           pattern: ^[a-zA-Z0-9._:-]+$
                         port:
-                          description: For CobaltCore, the port of host. The default is 3306.
+                          description: >-
+                            The port of the database server given in host. Defaults to 3306. Used by CobaltCore.
                           type: integer
                           format: int32
                           minimum: 1
                           maximum: 65535
                         database:
-                          description: The name of Keystone's own schema, which tenants cannot order. The default is keystone.
+                          description: >-
+                            The name of Keystone's own schema, which tenants cannot order. Defaults to keystone.
                           type: string
                           minLength: 1
                           maxLength: 64
                           pattern: ^[A-Za-z0-9_]+$
                         credentialsMode:
                           description: >-
-                            Dynamic means that OpenBao issues the credentials, which ordered databases need. It
-                            is the default with clusterRef. Static means a fixed password in a Secret.
+                            How database credentials are provided. With Dynamic, OpenBao issues them. With Static, a
+                            Secret contains a fixed password. MariaDBDatabase orders require Dynamic, which is the
+                            default if clusterRef is set.
                           type: string
                           enum: [Static, Dynamic]
                         secretRef:
-                          description: For CobaltCore, the Secret with the static password.
+                          description: The Secret that contains the static password. Used by CobaltCore.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             name:
-                              description: The Secret's metadata.name.
+                              description: The name of the Secret.
                               type: string
                             key:
-                              description: Key that holds the password. Without it, password.
+                              description: The key that contains the password. Defaults to password.
                               type: string
                         tls:
-                          description: TLS for connections to the database. It is on if mode is set, unless that is disabled.
+                          description: >-
+                            TLS settings for database connections. TLS is enabled if mode is set to any value other than
+                            disabled.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             mode:
-                              description: How much of the server's certificate is checked.
+                              description: How strictly the server's certificate is verified.
                               type: string
                               enum: [disabled, prefer, require, verify-ca, verify-full]
                             caBundleSecretRef:
-                              description: Secret with the certificate authority, under ca.crt. The modes verify-ca and verify-full need it.
+                              description: >-
+                                The Secret that contains the CA certificate in its ca.crt key. Required for the
+                                verify-ca and verify-full modes.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                               properties:
                                 name:
-                                  description: The Secret's metadata.name.
+                                  description: The name of the Secret.
                                   type: string
                                 key:
-                                  description: Is ignored. The key is always ca.crt.
+                                  description: Ignored. The key is always ca.crt.
                                   type: string
                             clientCertSecretRef:
-                              description: Secret with the client certificate.
+                              description: The Secret that contains the client certificate.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                               properties:
                                 name:
-                                  description: The Secret's metadata.name.
+                                  description: The name of the Secret.
                                   type: string
                         replicas:
-                          description: For CobaltCore, the number of replicas of the MariaDB that it creates.
+                          description: The number of replicas of the MariaDB that CobaltCore creates.
                           type: integer
                           format: int32
                           minimum: 1
                           default: 3
                         storageSize:
-                          description: For CobaltCore, the size of each replica's volume.
+                          description: The size of each replica's volume. Used by CobaltCore.
                           type: string
                           pattern: ^[0-9]+(Mi|Gi|Ti)$
                           default: 100Gi
@@ -172,33 +185,39 @@ spec:
                         - rule: "!has(self.credentialsMode) || self.credentialsMode != 'Dynamic' || has(self.clusterRef)"
                           message: credentialsMode Dynamic requires clusterRef
                     publishedDatabaseEndpoint:
-                      description: Address (host:port, IPv6 hosts in brackets) that reaches the database from other clusters.
+                      description: >-
+                        The address at which other clusters can reach the database, as host:port. Enclose an IPv6
+                        address in brackets.
                       type: string
                       maxLength: 512
                       pattern: ^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$
                     messaging:
-                      description: The RabbitMQ broker. Vhosts can be ordered only with a clusterRef.
+                      description: The RabbitMQ broker. RabbitMQVhost orders require clusterRef.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         clusterRef:
-                          description: A RabbitmqCluster in the plane's namespace.
+                          description: A RabbitmqCluster in the ControlPlane's namespace.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             name:
-                              description: Its metadata.name.
+                              description: The name of the RabbitmqCluster.
                               type: string
                     publishedMessagingEndpoint:
-                      description: Address (host:port, IPv6 hosts in brackets) that reaches the broker from other clusters.
+                      description: >-
+                        The address at which other clusters can reach the broker, as host:port. Enclose an IPv6 address
+                        in brackets.
                       type: string
                 services:
-                  description: The OpenStack services of the plane. The namespace of every entry, listed here or not, may register KeystoneServices.
+                  description: >-
+                    The ControlPlane's OpenStack services. KeystoneServices are allowed in the namespace of every entry,
+                    including entries that this schema does not define.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     keystone:
-                      description: The plane's Keystone.
+                      description: The ControlPlane's Keystone.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
@@ -208,37 +227,42 @@ spec:
                           enum: [Managed, External]
                           default: Managed
                         external:
-                          description: How an External Keystone is reached. Required with that mode.
+                          description: Connection settings for an external Keystone. Required if mode is External.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           required: [authURL]
                           properties:
                             authURL:
-                              description: Keystone's address, such as https://keystone.example.com/v3. K-ORC and the tenants must reach it.
+                              description: >-
+                                Keystone's URL, such as https://keystone.example.com/v3. It must be reachable by K-ORC
+                                and by tenants.
                               type: string
                               maxLength: 2048
                               pattern: ^https?://[^\s/]+
                             endpointType:
-                              description: The interface of Keystone's catalog that K-ORC and the tenants use.
+                              description: >-
+                                The endpoint interface that K-ORC and tenants select from the Keystone catalog.
                               type: string
                               enum: [public, internal, admin]
                               default: public
                             caBundleSecretRef: &authority
-                              description: The Secret with the CA of Keystone's certificate. Leave it out for a public CA.
+                              description: >-
+                                The Secret that contains the CA bundle for Keystone's certificate. Omit it if Keystone
+                                uses a public CA.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                               required: [name]
                               properties:
                                 name:
-                                  description: The Secret's metadata.name.
+                                  description: The name of the Secret.
                                   type: string
                                   minLength: 1
                                 key:
-                                  description: Key that holds the bundle. Without it, ca.crt.
+                                  description: The key that contains the CA bundle. Defaults to ca.crt.
                                   type: string
                         caBundleSecretRef: *authority
                         publicEndpoint:
-                          description: Address of Keystone from outside its cluster.
+                          description: The URL at which Keystone is reachable from outside its cluster.
                           type: string
                           maxLength: 512
                           pattern: ^https?://
@@ -248,7 +272,7 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             hostname:
-                              description: Host name of the route.
+                              description: The hostname of the route.
                               type: string
                               minLength: 1
                         databaseCredentialsMode:
@@ -256,7 +280,7 @@ spec:
                           type: string
                           enum: [Static, Dynamic]
                         dedicatedBackingServices:
-                          description: Backing services that Keystone shares with nobody.
+                          description: Backing services that only Keystone uses.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
@@ -267,7 +291,7 @@ spec:
                               properties: *database
                               x-kubernetes-validations: *databaseRules
                         namespace: &namespace
-                          description: The namespace of the service, if it is not the plane's.
+                          description: The namespace of the service, if it differs from the ControlPlane's namespace.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           required: [name]
@@ -279,18 +303,21 @@ spec:
                               maxLength: 63
                               pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                             lifecycle:
-                              description: Whether the plane creates the namespace (Managed) or finds it (External).
+                              description: >-
+                                Whether the namespace is created for the ControlPlane (Managed) or already exists
+                                (External).
                               type: string
                               enum: [Managed, External]
                               default: Managed
                         targetClusterRef:
-                          description: Registered cluster that Keystone runs on. Without it, the management cluster. Cannot change.
+                          description: >-
+                            The target cluster that Keystone runs on. Defaults to the management cluster. Immutable.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           required: [name]
                           properties:
                             name:
-                              description: Name of the registered cluster.
+                              description: The name under which the target cluster is registered.
                               type: string
                               minLength: 1
                               maxLength: 253
@@ -316,58 +343,66 @@ spec:
                     cinder: *service
                     nova: *service
                 korc:
-                  description: How the plane works with K-ORC, which writes to Keystone.
+                  description: Settings for K-ORC, which makes the changes in Keystone.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     adminCredential:
-                      description: The administrator's login that K-ORC uses.
+                      description: The admin credential that K-ORC uses.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         cloudCredentialsRef:
-                          description: The Secret with which K-ORC looks things up. A served plane writes it, so keep the defaults.
+                          description: >-
+                            The Secret that K-ORC uses to look up existing resources. If c5c3-orders manages the
+                            ControlPlane, it writes this Secret, so keep the defaults.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             cloudName:
-                              description: Entry in clouds.yaml.
+                              description: The name of the entry in clouds.yaml.
                               type: string
                               default: admin
                             secretName:
-                              description: Secret that holds clouds.yaml.
+                              description: The name of the Secret that contains clouds.yaml.
                               type: string
                               default: k-orc-clouds-yaml
                         userName:
-                          description: The name of the admin's user.
+                          description: The name of the admin user.
                           type: string
                           default: admin
                         projectName:
-                          description: The project on which that user has the role admin. Tenants cannot order it.
+                          description: >-
+                            The project on which the admin user has the admin role. Tenants cannot order this project.
                           type: string
                           default: admin
                         domainName:
-                          description: The domain of that project. Every ordered project and user is created in it.
+                          description: >-
+                            The domain of the admin project. Ordered projects and users are created in this domain.
                           type: string
                           default: Default
                         passwordSecretRef:
-                          description: The Secret with the admin's password or clouds.yaml.
+                          description: The Secret that contains the admin password or a clouds.yaml.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             name:
-                              description: The Secret's metadata.name. Without it, keystone-admin.
+                              description: The name of the Secret. Defaults to keystone-admin.
                               type: string
                             key:
-                              description: Key that holds the password. Without it, password.
+                              description: The key that contains the password. Defaults to password.
                               type: string
                     serviceRegistrations:
-                      description: The consent for KeystoneServices, whose authors can become Keystone's administrator.
+                      description: >-
+                        Controls which namespaces may order KeystoneServices. Anyone who can create a KeystoneService in
+                        one of them can become a Keystone administrator.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         allowedNamespaces:
-                          description: The namespaces that may order KeystoneServices. The plane's own and those of its services always may.
+                          description: >-
+                            The namespaces that may order KeystoneServices. The ControlPlane's own namespace and the
+                            namespaces of its services are always allowed.
                           type: array
                           x-kubernetes-list-type: set
                           maxItems: 2000
@@ -379,8 +414,9 @@ spec:
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 namespaceAssignments:
                   description: >-
-                    The namespaces that may order. Without an entry, a namespace's orders are not served,
-                    except KeystoneServices. Of several entries for one namespace on one cluster, the first counts.
+                    The namespaces that may order from this ControlPlane. Orders in other namespaces are frozen, except
+                    for KeystoneServices, which this list does not apply to. If several entries have the same namespace
+                    and cluster, the first one is used.
                   type: array
                   # No rule refuses duplicates, because its cost would be quadratic. A list of type map needs a scalar key.
                   x-kubernetes-list-type: atomic
@@ -398,19 +434,20 @@ spec:
                         maxLength: 63
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       targetClusterRef:
-                        description: The target cluster that the namespace is on. Without it, the management cluster.
+                        description: The target cluster that the namespace is on. Defaults to the management cluster.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         required: [name]
                         properties:
                           name:
-                            description: Name of the registered cluster.
+                            description: The name under which the target cluster is registered.
                             type: string
                             minLength: 1
                             maxLength: 253
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       allowedRoles:
-                        description: The Keystone roles that the namespace may give on its own projects.
+                        description: >-
+                          The Keystone roles that orders in the namespace may grant on the namespace's own projects.
                         type: array
                         x-kubernetes-list-type: set
                         maxItems: 64
@@ -422,8 +459,8 @@ spec:
                           pattern: ^[^,]+$
                       allowedGroups:
                         description: >-
-                          Groups in Keystone to which orders of the namespace may give a role. CobaltCore's
-                          CRD lacks this field.
+                          The Keystone groups to which orders in the namespace may grant roles. CobaltCore's CRD does
+                          not have this field.
                         type: array
                         x-kubernetes-list-type: atomic
                         maxItems: 64
@@ -439,15 +476,17 @@ spec:
                               maxLength: 64
                               pattern: ^\S(.*\S)?$
                             domainName:
-                              description: The name of the group's domain. Without it, the domain of the plane's admin project.
+                              description: >-
+                                The name of the group's domain. Defaults to the domain of the ControlPlane's admin
+                                project.
                               type: string
                               minLength: 1
                               maxLength: 64
                               pattern: ^\S(.*\S)?$
                       allowedProjects:
                         description: >-
-                          Existing projects in Keystone that orders of the namespace may use. Every allowed role and
-                          group applies on each of them. CobaltCore's CRD lacks this field.
+                          The existing Keystone projects that orders in the namespace may use. All allowed roles and
+                          groups apply to each of these projects. CobaltCore's CRD does not have this field.
                         type: array
                         x-kubernetes-list-type: atomic
                         maxItems: 64
@@ -469,7 +508,9 @@ spec:
                               maxLength: 64
                               pattern: ^\S(.*\S)?$
                             id:
-                              description: The project's id, which has to be a UUID. Another project that gets the same name is not allowed.
+                              description: >-
+                                The project's ID, which must be a UUID. A different project that later gets the same
+                                name is not allowed.
                               type: string
                               maxLength: 36
                               # K-ORC imports no other id.
@@ -483,7 +524,7 @@ spec:
                     self.services.keystone.mode == 'External') != has(self.infrastructure)
                   message: infrastructure is required, and forbidden when services.keystone.mode is External
             status:
-              description: What the plane's operator reports.
+              description: The observed state, as reported by the operator that manages the ControlPlane.
               type: object
               x-kubernetes-preserve-unknown-fields: true
               # Flux and other users of kstatus take an object without a status for healthy. The default of the orders,
@@ -494,49 +535,52 @@ spec:
                     status: Unknown
                     reason: NotReported
                     message: >-
-                      Nothing has reported on this plane yet. If that lasts, serve its namespace (`run --serve`, the
-                      chart's planes.serve, or C5C3_SERVE_PLANES), or start its operator.
+                      No operator has reconciled this ControlPlane yet. If this persists, add its namespace to
+                      `run --serve`, the chart value planes.serve or C5C3_SERVE_PLANES, or start the operator that
+                      manages it.
                     lastTransitionTime: "1970-01-01T00:00:00Z"
               properties:
                 conditions:
                   description: >-
-                    What the plane's operator found out, one entry per type. Orders wait for
-                    AdminCredentialReady (the Keystone kinds) and DBCredentialsReady (MariaDBDatabase).
+                    The conditions of the ControlPlane, one per type. Keystone orders wait for AdminCredentialReady, and
+                    MariaDBDatabase orders wait for DBCredentialsReady.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:
-                    description: One finding about the plane.
+                    description: One condition of the ControlPlane.
                     type: object
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
                       type:
-                        description: What the finding is about.
+                        description: The type of the condition.
                         type: string
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       status:
-                        description: Whether it holds. Unknown means that it could not be found out.
+                        description: True, False, or Unknown if the state could not be determined.
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
-                        description: Why, as one word that programs can compare.
+                        description: A machine-readable, CamelCase reason for the condition's status.
                         type: string
                         minLength: 1
                         maxLength: 1024
                         pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       message:
-                        description: Why, for a person to read, with the remedy where there is one.
+                        description: >-
+                          A human-readable explanation of the condition's status, including how to fix the problem if a
+                          fix is known.
                         type: string
                         maxLength: 32768
                       observedGeneration:
                         description: >-
-                          The metadata.generation that was judged. Lower than the plane's own means that
-                          the finding is out of date.
+                          The metadata.generation that the condition describes. If it is lower than the current
+                          generation, the condition is out of date.
                         type: integer
                         format: int64
                         minimum: 0
                       lastTransitionTime:
-                        description: When status last changed.
+                        description: When the condition last changed from one status to another.
                         type: string
                         format: date-time
