@@ -1,6 +1,6 @@
 apiVersion: v2
 name: target-cluster-access
-description: What c5c3-orders may do on a target cluster, and the kinds of orders that are served there
+description: CRDs and RBAC rules that let c5c3-orders reconcile orders on a target cluster
 type: application
 version: 0.5.0
 appVersion: 0.5.0

@@ -1,40 +1,50 @@
-# Values of target-cluster-access. values.schema.json rejects unknown keys.
+# Default values for target-cluster-access. values.schema.json rejects unknown keys.
 
-# The namespaces whose orders are served: those that ControlPlanes assign on this cluster. They must exist.
+# The namespaces in which orders are reconciled. List those that your ControlPlanes assign on this cluster. They must
+# already exist.
 assignedNamespaces: []
 
-# The namespaces of Keystones that are placed on this cluster, whose MariaDB gets the Databases.
+# The namespaces on this cluster in which a ControlPlane's Keystone and its MariaDB run. The operator creates the
+# Database objects for MariaDBDatabase orders there.
 keystoneNamespaces: []
 
-# Rights in every namespace, instead of the two lists.
+# Grant permissions in all namespaces. If true, `assignedNamespaces` and `keystoneNamespaces` must be empty.
 everyNamespace: false
 
-# The namespace of the management cluster in which clusters are registered. Only the notes name it.
+# The namespace on the management cluster in which target clusters are registered. Used only in the commands that Helm
+# prints after the installation.
 clustersNamespace: c5c3-clusters
 
-# The identity that the management cluster uses here. If the cluster is already registered, name the account of that
-# registration and set create to false, here and for tokenSecret (docs/how-to/target-clusters.md).
+# The ServiceAccount that the operator uses to access this cluster. If the cluster is already registered, set `name` to
+# the ServiceAccount of that registration, and set both `serviceAccount.create` and `tokenSecret.create` to false (see
+# docs/how-to/target-clusters.md).
 serviceAccount:
+  # Create the ServiceAccount. Set to false to use an existing one.
   create: true
+  # The name of the ServiceAccount.
   name: c5c3-operator
+  # Annotations to add to the ServiceAccount.
   annotations: {}
 
-# A Secret with a token that does not expire, from which the registration's kubeconfig is made. Without it the notes ask for a token of a
-# year, which the API server may shorten (--service-account-max-token-expiration): replace it before it expires.
 tokenSecret:
+  # Create a Secret with a non-expiring token for the kubeconfig that registers this cluster. If false, the commands
+  # that Helm prints request a one-year token instead, which you must replace before it expires. The API server may
+  # shorten its lifetime (`--service-account-max-token-expiration`).
   create: true
 
-# Labels for every object of the release.
+# Labels to add to every object in the release.
 commonLabels: {}
 
-# The roles of deploy/rbac/people.yaml, which add orders to Kubernetes' view, edit and admin.
 peopleRoles:
+  # Create the user-facing ClusterRoles from deploy/rbac/people.yaml, which add permissions for orders to the built-in
+  # `view`, `edit` and `admin` roles.
   create: true
 
-# The CRDs and admission policy of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
 crds:
+  # Install the CRDs and admission policies from deploy/crds. They are upgraded with the chart. They are kept when you
+  # uninstall it, because deleting a CRD deletes all orders of that kind.
   install: true
 
-# Deny the removal of the finalizer from a deleted order that is not paused. By default, Kubernetes only prints a warning. Without its
-# finalizer, an order is not torn down, so its credentials stay valid.
+# Deny requests that remove the finalizer from an order that is being deleted, unless the order is paused. If false,
+# such requests only get a warning. Removing the finalizer skips the teardown, so the order's credentials stay valid.
 protectFinalizers: false

@@ -1,6 +1,6 @@
-# Alerts are explained in docs/runbook.md and metrics in docs/metrics.md; tests keep the three consistent. An order that its owner must fix
-# (a taken name, a namespace without consent) raises no alert, unless its credential is about to expire. The owner sees it
-# in kubectl, and the dashboard counts it.
+# docs/runbook.md explains the alerts and docs/metrics.md the metrics. Tests keep both consistent with this file.
+# Problems that a tenant must fix, such as a name collision or a missing namespace assignment, raise no alert unless a
+# credential is about to expire. They appear in the order's status and on the dashboard.
 groups:
   - name: c5c3-orders
     rules:
@@ -9,10 +9,10 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: No worker serves orders.
+          summary: No c5c3-orders worker is polling Temporal.
           description: >-
-            For three minutes no scraped worker was listed by Temporal as polling. Orders keep what they have;
-            nothing new is provisioned, repaired or taken back until one is.
+            For three minutes, no scraped worker has been polling Temporal for tasks. Existing resources are kept, but
+            nothing is provisioned, repaired, rotated or deleted until a worker is available.
           runbook_url: docs/runbook.md#c5c3workernotpolling
 
       - alert: C5C3NoActiveWatcher
@@ -20,10 +20,10 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: No watcher is active.
+          summary: No c5c3-orders watcher is active.
           description: >-
-            For three minutes no watcher held the Lease. Changes of orders and their dependencies are not received; they
-            are picked up when a watcher is back.
+            No watcher has held the leader election Lease for three minutes. Changes to orders and their dependencies
+            are not detected until a watcher is active again.
           runbook_url: docs/runbook.md#c5c3noactivewatcher
 
       - alert: C5C3RingsNotTaken
@@ -31,10 +31,10 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Temporal accepts no signals.
+          summary: Temporal is not accepting signals from the watcher.
           description: >-
-            A signal for an order has waited {{ $value | humanizeDuration }} for Temporal to take it. It is kept and tried
-            again; orders are not served meanwhile.
+            A signal to an order's workflow has been pending for {{ $value | humanizeDuration }}. The watcher keeps
+            retrying, but changes to orders are not reconciled until Temporal accepts the signals.
           runbook_url: docs/runbook.md#c5c3ringsnottaken
 
       - alert: C5C3StreamStale
@@ -42,9 +42,9 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Changes of {{ $labels.kind }} on cluster {{ $labels.cluster }} are not received.
+          summary: The watch on {{ $labels.kind }} in cluster {{ $labels.cluster }} is not receiving events.
           description: >-
-            The stream has been silent for {{ $value | humanizeDuration }}; a healthy one receives an event every minute.
+            The last event arrived {{ $value | humanizeDuration }} ago. A healthy watch receives an event every minute.
           runbook_url: docs/runbook.md#c5c3streamstale
 
       - alert: C5C3TargetClusterUnusable
@@ -52,8 +52,9 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The registration of cluster {{ $labels.cluster }} cannot be used.
-          description: No order on that cluster is watched. The watcher's log names the problem with the Secret.
+          summary: The Secret that registers target cluster {{ $labels.cluster }} cannot be used.
+          description: >-
+            Orders on this cluster are not being watched. Check the watcher's log for the problem with the Secret.
           runbook_url: docs/runbook.md#c5c3targetclusterunusable
 
       - alert: C5C3ClusterRegisteredTwice
@@ -61,13 +62,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Clusters {{ $labels.cluster }} and {{ $labels.served_as }} are the same one.
+          summary: The same cluster is registered as both {{ $labels.cluster }} and {{ $labels.served_as }}.
           description: >-
-            {{ $value }} orders are listed under both names. They are served under the name of the older registration,
-            {{ $labels.served_as }}.
+            {{ $value }} orders are listed under both names. They are reconciled under the name of the older
+            registration, {{ $labels.served_as }}.
           runbook_url: docs/runbook.md#c5c3clusterregisteredtwice
 
-      # WaitingForProject and WaitingForUser mean a wait for another order, except in the two kinds that are added again.
+      # WaitingForProject and WaitingForUser refer to another order, except for the two kinds in the `or` clauses.
       - alert: C5C3OrderStuck
         expr: >-
           max by (kind, reason) (
@@ -79,7 +80,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A {{ $labels.kind }} has not been Ready for {{ $value | humanizeDuration }} ({{ $labels.reason }}).
-          description: The first order of this kind and reason has waited for longer than half an hour.
+          description: At least one order of this kind with this reason has not been Ready for more than 30 minutes.
           runbook_url: docs/runbook.md#c5c3orderstuck
 
       - alert: C5C3ReplacedUserInUse
@@ -87,8 +88,10 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Clients of {{ $value }} {{ $labels.kind }} orders still use a replaced password.
-          description: The old user is kept after its grace period, because deleting it would cut these clients off.
+          summary: Clients of {{ $value }} {{ $labels.kind }} orders are still using a previous password.
+          description: >-
+            The previous RabbitMQ user is kept past its grace period, because deleting it would disconnect these
+            clients.
           runbook_url: docs/runbook.md#c5c3replaceduserinuse
 
       - alert: C5C3CredentialRefreshOverdue
@@ -96,8 +99,10 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} database credentials were not refreshed for 26 hours.'
-          description: A credential expires 48 hours after it was fetched. Its application then loses the database.
+          summary: '{{ $value }} database credentials have not been rotated for 26 hours.'
+          description: >-
+            A database credential expires 48 hours after it is issued. The application then loses access to its
+            database.
           runbook_url: docs/runbook.md#c5c3credentialrefreshoverdue
 
       # CredentialFailed counts only once a rotation is due, because a mistyped role in an order has that reason too.
@@ -108,8 +113,10 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: A {{ $labels.kind }} cannot get its next credential.
-          description: The delivered credential works until it expires, which can be within its grace period.
+          summary: Credential rotation is failing for a {{ $labels.kind }}.
+          description: >-
+            The credential in the Secret keeps working until it expires, which can happen within the order's grace
+            period.
           runbook_url: docs/runbook.md#c5c3rotationfailing
 
       - alert: C5C3RotationDelayed
@@ -117,18 +124,20 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The rotation of a Ready {{ $labels.kind }} has been due for {{ $value | humanizeDuration }}.
-          description: Its credential works, and the order names what the rotation waits for.
+          summary: The rotation of a Ready {{ $labels.kind }} is overdue by {{ $value | humanizeDuration }}.
+          description: The current credential still works. The order's status shows what the rotation is waiting for.
           runbook_url: docs/runbook.md#c5c3rotationdelayed
 
-      # The watcher judges each order by its own schedule. No reason is exempt, because frozen and paused orders expire too.
+      # The watcher checks each order against its own schedule. No reason is exempt, because frozen and paused orders expire too.
       - alert: C5C3CredentialExpiring
         expr: max by (kind, reason) (c5c3_expiring_credentials) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The credentials of {{ $value }} {{ $labels.kind }} orders expire soon or have expired ({{ $labels.reason }}).
-          description: They have not been replaced, so the workloads that use them lose access. `c5c3-orders doctor` lists the orders.
+          description: >-
+            The credentials have not been rotated, so the workloads that use them lose access when they expire. Run
+            `c5c3-orders doctor` to list the affected orders.
           runbook_url: docs/runbook.md#c5c3credentialexpiring
 
       - alert: C5C3TeardownStuck
@@ -137,9 +146,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A deleted {{ $labels.kind }} has been there for {{ $value | humanizeDuration }}.
+          summary: A {{ $labels.kind }} has been stuck in deletion for {{ $value | humanizeDuration }}.
           description: >-
-            Its finalizer waits until nothing of it is left. One that other orders hold by naming it is not meant here.
+            The finalizer keeps the order until its teardown is complete. This alert ignores deletions that are blocked
+            because other orders still reference the order.
           runbook_url: docs/runbook.md#c5c3teardownstuck
 
       - alert: C5C3ChildrenWithoutOrder
@@ -147,9 +157,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} {{ $labels.kind }} objects name an order that is gone.'
+          summary: '{{ $value }} {{ $labels.kind }} objects belong to an order that no longer exists.'
           description: >-
-            No teardown will remove them. Their resources in Keystone, OpenBao or MariaDB remain, untracked.
+            The operator will not remove these orphaned objects. Their resources remain in Keystone, OpenBao or MariaDB
+            with no order to track them.
           runbook_url: docs/runbook.md#c5c3childrenwithoutorder
 
       - alert: C5C3OpenBaoUnreachable
@@ -162,10 +173,11 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: OpenBao does not answer.
+          summary: OpenBao is unreachable, or a secret store is not ready.
           description: >-
-            For five minutes every request of ours to OpenBao has failed, or a plane's secret store is not ready. New
-            database credentials and passwords are not issued or delivered; those that are out there work until they end.
+            For five minutes, every request from the operator to OpenBao has failed, or a ControlPlane's secret store
+            has been missing or not ready. New database credentials and passwords are not issued or delivered. Existing
+            credentials keep working until they expire.
           runbook_url: docs/runbook.md#c5c3openbaounreachable
 
       - alert: C5C3ErrorRateHigh
@@ -179,8 +191,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the reconciliations of {{ $labels.kind }}s end in an error.'
-          description: A reconciliation ends in an error when a step still fails after its retries.
+          summary: '{{ $value | humanizePercentage }} of {{ $labels.kind }} reconciliations are failing.'
+          description: A reconciliation counts as failed when one of its steps still returns an error after all retries.
           runbook_url: docs/runbook.md#c5c3errorratehigh
 
       - alert: C5C3RunsFailing
@@ -203,8 +215,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Runs of {{ $labels.workflow_type }} fail.
+          summary: '{{ $labels.workflow_type }} workflows are failing.'
           description: >-
-            A run that fails comes back clean by itself; one that does so again and again is a defect, or an upgrade that
-            changed the order of steps.
+            A failed workflow restarts automatically from a clean state. Repeated failures indicate a bug, or an upgrade
+            that changed the sequence of workflow steps.
           runbook_url: docs/runbook.md#c5c3runsfailing

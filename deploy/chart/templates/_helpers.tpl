@@ -40,7 +40,7 @@ argocd.argoproj.io/sync-options: Prune=false,Delete=false
 
 {{- /* Ends the rendering for a missing file. Definitions and rights are links to other folders of the repository. */}}
 {{- define "c5c3.missing" -}}
-{{- fail (printf "the chart has no %s, probably because its symbolic links were dropped, as Flux's Git sources do. Install the packaged chart that `make dist` or `helm package deploy/chart` builds in a checkout (docs/how-to/install-from-git.md)." .) }}
+{{- fail (printf "the chart has no %s, probably because its symbolic links were dropped, which happens with Flux Git sources. Install the packaged chart instead. To build it, run `make dist` or `helm package deploy/chart` in a clone of the repository (see docs/how-to/install-from-git.md)." .) }}
 {{- end }}
 
 {{- /* A required file of the chart. Git without support for links writes a link's target into the file. */}}
@@ -51,7 +51,7 @@ argocd.argoproj.io/sync-options: Prune=false,Delete=false
 {{- end }}
 
 {{- define "c5c3.image" -}}
-{{- $repository := required "Set image.repository: where you pushed the image that deploy/image builds." .Values.image.repository }}
+{{- $repository := required "Set image.repository to the repository that you pushed the image to. Build the image from deploy/image." .Values.image.repository }}
 {{- if .Values.image.digest }}
 {{- $repository }}@{{ .Values.image.digest }}
 {{- else }}

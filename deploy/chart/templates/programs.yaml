@@ -16,7 +16,7 @@ With an external Temporal there are two programs, worker and watcher, which diff
 {{- $args := list $name }}
 {{- $resources := $program.resources }}
 {{- if $standalone }}
-{{- $own := required "The values have no `standalone`. Upgrade with your values file, or with --reset-then-reuse-values." $.Values.standalone }}
+{{- $own := required "The `standalone` values are missing. Upgrade with your values file, or with --reset-then-reuse-values." $.Values.standalone }}
 {{- $args = ternary (list "run" "--take-over") (list "run") $own.takeOver }}
 {{- if not (dig "ui" true $own) }}
 {{- $args = append $args "--no-ui" }}

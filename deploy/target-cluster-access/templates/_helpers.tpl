@@ -17,7 +17,7 @@ helm.sh/chart: {{ include "access.labelValue" (printf "%s-%s" .Chart.Name .Chart
 
 {{- /* Ends the rendering for a missing file. Definitions and rights are links to other folders of the repository. */}}
 {{- define "access.missing" -}}
-{{- fail (printf "the chart has no %s, probably because its symbolic links were dropped, as Flux's Git sources do. Install the packaged chart that `make dist` or `helm package deploy/target-cluster-access` builds in a checkout (docs/how-to/install-from-git.md)." .) }}
+{{- fail (printf "the chart has no %s, probably because its symbolic links were dropped, which happens with Flux Git sources. Install the packaged chart instead. To build it, run `make dist` or `helm package deploy/target-cluster-access` in a clone of the repository (see docs/how-to/install-from-git.md)." .) }}
 {{- end }}
 
 {{- /* A required file of the chart. Git without support for links writes a link's target into the file. */}}

@@ -1,7 +1,7 @@
 {{- /* The roles of deploy/rbac/target.yaml. Its cluster-wide bindings become bindings in the listed namespaces. */}}
 {{- $named := include "access.namespaces" . }}
 {{- if eq .Values.everyNamespace (not (empty $named)) }}
-{{- fail "Set assignedNamespaces to the namespaces whose orders are served here, or everyNamespace to true." }}
+{{- fail "Set assignedNamespaces to the namespaces in which orders are reconciled, or set everyNamespace to true. everyNamespace cannot be combined with assignedNamespaces or keystoneNamespaces." }}
 {{- end }}
 {{- range include "access.file" (dict "root" . "path" "files/rights.yaml") | splitList "\n---\n" }}
 {{- $one := fromYaml . }}

@@ -39,6 +39,13 @@ def test_every_comment_after_the_file_header_describes_a_value(chart: str) -> No
     assert descriptions.split() == comments.split(), "put each comment directly above its key"
 
 
+@pytest.mark.parametrize("chart", CHARTS)
+def test_every_value_has_a_description(chart: str) -> None:
+    values = parse_values((ROOT / "deploy" / chart / "values.yaml").read_text())
+    undescribed = [value.path for value in values if value.default and not value.description]
+    assert undescribed == [], "add a comment directly above each of these keys"
+
+
 def test_a_comment_describes_only_the_key_below_it() -> None:
     source = '# Header.\n\nweb:\n  # Two\n  # lines.\n  tag: ""\n  ports:\n    - 80\n    - 443\n'
     assert parse_values(source) == [
