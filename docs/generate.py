@@ -51,9 +51,9 @@ _BOUNDS = (
     ("maximum", "at most {}"),
 )
 _SETTING_BOUNDS = (
-    ("ge", "from {}"),
+    ("ge", "at least {}"),
     ("gt", "more than {}"),
-    ("le", "to {}"),
+    ("le", "at most {}"),
     ("lt", "less than {}"),
     ("min_length", "at least {} characters"),
 )
@@ -108,14 +108,14 @@ def rules(plural: str) -> str:
     rows = []
     shared = []
     for path, rule in validations(plural):
-        about = f"`{path}`" if path else "the object"
+        about = f"`{path}`" if path else "Entire object"
         if rule["message"].replace(kind, "KIND") in common:
             shared.append(about)
         else:
             rows.append((about, _text(rule["message"])))
     if shared:
         rows.append((", ".join(dict.fromkeys(shared)), "See the [common rules](common.md#validation)."))
-    return _table(("about", "refusal"), rows)
+    return _table(("Field", "Error message"), rows)
 
 
 def common_rules() -> str:
@@ -144,7 +144,7 @@ def commands() -> str:
         flags = " ".join(f"`{each.opts[0]}`" for each in own if isinstance(each, click.Option))
         rows.append((_code(usage), _text((command.help or "").partition("\n\n")[0]), flags))
     options = [(f"`{each.opts[0]}`", _text(getattr(each, "help", ""))) for each in COMMON]
-    return f"{_table(('command', 'what it does', 'options'), rows)}\n{_table(('connection', 'meaning'), options)}"
+    return f"{_table(('Command', 'Description', 'Options'), rows)}\n{_table(('Option', 'Description'), options)}"
 
 
 def settings(program: str) -> str:
@@ -157,7 +157,7 @@ def settings(program: str) -> str:
         for name, field in own.items()
         if name not in shared
     ]
-    return _table(("variable", "default", "what it is", "bounds"), rows)
+    return _table(("Variable", "Default", "Description", "Allowed values"), rows)
 
 
 def helm_values(chart: str) -> str:
@@ -323,17 +323,17 @@ def _spec_table(rows: Sequence[Row]) -> str:
     lines = []
     for row in rows:
         meaning = f"{row.meaning}<br>*{row.bounds}*" if row.bounds else row.meaning
-        lines.append((f"`{row.path}`", row.type, "yes" if row.required else "", meaning))
-    return _table(("field", "type", "required", "meaning"), lines)
+        lines.append((f"`{row.path}`", row.type, "Yes" if row.required else "", meaning))
+    return _table(("Field", "Type", "Required", "Description"), lines)
 
 
 def _status_table(rows: Sequence[Row]) -> str:
-    return _table(("field", "type", "meaning"), [(f"`{row.path}`", row.type, row.meaning) for row in rows])
+    return _table(("Field", "Type", "Description"), [(f"`{row.path}`", row.type, row.meaning) for row in rows])
 
 
 def _type(field: Schema) -> str:
     if field.get("x-kubernetes-list-type") == "map":
-        return f"map by `{field['x-kubernetes-list-map-keys'][0]}`"
+        return f"list keyed by `{field['x-kubernetes-list-map-keys'][0]}`"
     if field.get("type") == "array":
         return "list"
     if field.get("format") == "int64":
@@ -354,7 +354,7 @@ def _bounds(field: Schema) -> str:
 
 def _default(field: FieldInfo) -> str:
     if field.is_required():
-        return "must be set"
+        return "Required"
     return "" if field.default in (None, "") else f"`{_literal(field.default)}`"
 
 
@@ -364,9 +364,9 @@ def _literal(value: object) -> str:
 
 def _allowed(field: FieldInfo) -> str:
     if get_origin(field.annotation) is Literal:
-        return "one of " + ", ".join(f"`{each}`" for each in get_args(field.annotation))
+        return "One of " + ", ".join(f"`{each}`" for each in get_args(field.annotation))
     limits = ((words, getattr(bound, name, None)) for bound in field.metadata for name, words in _SETTING_BOUNDS)
-    return " ".join(_limit(words, value) for words, value in limits if value is not None)
+    return ", ".join(_limit(words, value) for words, value in limits if value is not None).capitalize()
 
 
 def _limit(words: str, value: float) -> str:

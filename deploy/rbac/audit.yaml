@@ -1,4 +1,5 @@
-# Rights of `c5c3-orders audit` on the management cluster. It reaches target clusters by their registrations.
+# Permissions for `c5c3-orders audit` on the management cluster. The audit accesses target clusters with the kubeconfigs
+# in their registration Secrets.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -10,7 +11,7 @@ kind: ClusterRole
 metadata:
   name: c5c3-orders-audit
 rules:
-  # An order is read again before its children count as left over, and before it is annotated.
+  # List orders, and read an order again before annotating it or reporting its children as orphaned.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects
@@ -22,7 +23,7 @@ rules:
       - rabbitmqvhosts
       - keystoneservices
     verbs: [get, list]
-  # --resync annotates the orders that have something in Keystone.
+  # With --resync, annotate the orders that have resources in Keystone.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects
@@ -35,15 +36,17 @@ rules:
   - apiGroups: [c5c3.io]
     resources: [controlplanes]
     verbs: [list]
-  # Get: a plane's login, its MariaDB's CA, and the registrations of target clusters. List, as metadata only: registrations and left children.
+  # Read a ControlPlane's admin credential, its MariaDB CA, and target cluster registrations. List Secrets (metadata
+  # only) to find registrations and orphaned children.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list]
-  # Get: a served plane's record, and an order's claim. List: lockouts and left claims.
+  # Read an order's claim, and the Lease that stores the state of a managed ControlPlane. List Leases to find
+  # revocations and orphaned claims.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list]
-  # The other children, and the stores that name OpenBao's mount.
+  # List the other kinds of children, and the secret stores that specify the OpenBao mount.
   - apiGroups: [openstack.k-orc.cloud]
     resources: [projects, users, groups, domains, roles, roleassignments, applicationcredentials, services, endpoints, regions]
     verbs: [list]
@@ -56,7 +59,7 @@ rules:
   - apiGroups: [k8s.mariadb.com]
     resources: [databases]
     verbs: [list]
-  # The address and the servers that OpenBao's database connections must have.
+  # Read the MariaDB's address and servers, to check OpenBao's database connections against them.
   - apiGroups: [k8s.mariadb.com]
     resources: [mariadbs]
     verbs: [get]

@@ -1,4 +1,5 @@
-# Rights of watcher and worker on the management cluster. Each rule names the steps that need it.
+# Permissions for the watcher and the worker on the management cluster. The comment on each rule explains why it is
+# needed. The watcher needs list and watch on every kind that can trigger a reconciliation.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -15,8 +16,8 @@ kind: ClusterRole
 metadata:
   name: c5c3-orders
 rules:
-  # Watcher: list and watch. Worker: get in admit, report and settle; update sets and releases the teardown finalizer.
-  # References: get reads the order that another one names; list finds duplicates and the orders that hold a deletion.
+  # The watcher lists and watches orders. The worker reads them, and updates them to add or remove the teardown
+  # finalizer. It also reads referenced orders, and lists orders to find duplicates and those that block a deletion.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects
@@ -27,7 +28,7 @@ rules:
       - keystonecatalogentries
       - rabbitmqvhosts
     verbs: [get, list, watch, update]
-  # Report: status is a JSON merge patch that carries the resourceVersion it was computed from.
+  # Write the status, as a JSON merge patch that includes the resourceVersion it was computed from.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects/status
@@ -38,7 +39,7 @@ rules:
       - keystonecatalogentries/status
       - rabbitmqvhosts/status
     verbs: [patch]
-  # Clusters that run OwnerReferencesPermissionEnforcement ask for this before an owner reference to an order may block its deletion.
+  # Required to set blockOwnerDeletion on owner references if the cluster enables OwnerReferencesPermissionEnforcement.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects/finalizers
@@ -49,56 +50,58 @@ rules:
       - keystonecatalogentries/finalizers
       - rabbitmqvhosts/finalizers
     verbs: [update]
-  # Registrations: as above. The product never creates or deletes one.
+  # The same permissions as for other orders. The operator never creates or deletes a KeystoneService.
   - apiGroups: [c5c3.io]
     resources: [keystoneservices]
     verbs: [get, list, watch, update]
-  # Registrations: report.
+  # Write the status of KeystoneServices.
   - apiGroups: [c5c3.io]
     resources: [keystoneservices/status]
     verbs: [patch]
-  # Registrations: delivery objects and, beside the plane, all children block the deletion of their registration.
+  # Set blockOwnerDeletion on the objects that deliver a KeystoneService's Secret, and on all of its children if it is
+  # in the ControlPlane's namespace.
   - apiGroups: [c5c3.io]
     resources: [keystoneservices/finalizers]
     verbs: [update]
-  # Rotations have no finalizer, so they are only read.
+  # CredentialRotations have no finalizer, so read access is enough.
   - apiGroups: [c5c3.io]
     resources: [credentialrotations]
     verbs: [get, list, watch]
-  # Rotations: report, and the record of what is being replaced.
+  # Write the status of CredentialRotations, which also records the credential that is being replaced.
   - apiGroups: [c5c3.io]
     resources: [credentialrotations/status]
     verbs: [patch]
-  # Rotations: RotationNudged and ScheduledRotationDeferred.
+  # Emit the RotationNudged and ScheduledRotationDeferred events for CredentialRotations.
   - apiGroups: [""]
     resources: [events]
     verbs: [create]
-  # Vhosts, beside the plane: created, repaired by a patch, listed by label and deleted. Watcher: list and watch.
+  # Create, repair and delete the children of RabbitMQVhosts in the ControlPlane's namespace.
   - apiGroups: [rabbitmq.com]
     resources: [vhosts, users, permissions]
     verbs: [get, list, watch, create, patch, delete]
-  # Vhosts: the broker's state, and the name of its default user's Secret. Watcher: list and watch.
+  # Read the state of the broker, and the name of the Secret for its default user.
   - apiGroups: [rabbitmq.com]
     resources: [rabbitmqclusters]
     verbs: [get, list, watch]
-  # Admit: an order's namespace co-owns the objects delivered there. Teardown: checks whether that namespace is being deleted.
+  # Read an order's namespace to make it a co-owner of the delivered objects, and to check during teardown whether it is
+  # being deleted.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # Admit and settle: get the plane for assignment and gates. Watcher: list and watch, so that a plane's changes reach its orders.
+  # Read a ControlPlane's namespace assignments and conditions, and reconcile its orders when it changes.
   - apiGroups: [c5c3.io]
     resources: [controlplanes]
     verbs: [get, list, watch]
-  # Probe and project: get; patch is the server-side apply, which also asks for create when it makes the object, and stamps the unlatch.
-  # Claim: list finds the children of other orders. Teardown: list by label, delete. Watcher: list and watch.
+  # Manage K-ORC Projects, including probes. Server-side apply requires both patch and create, and patch also records
+  # when a terminal error was cleared. The worker lists Projects to detect name collisions and to tear down an order.
   - apiGroups: [openstack.k-orc.cloud]
     resources: [projects]
     verbs: [get, list, watch, create, patch, delete]
-  # The same for the children of registrations, users, role assignments and application credentials.
+  # Manage the K-ORC children of the other Keystone orders in the same way.
   - apiGroups: [openstack.k-orc.cloud]
     resources: [services, endpoints, regions, users, groups, domains, roles, roleassignments, applicationcredentials]
     verbs: [get, list, watch, create, patch, delete]
-  # Unlatch: a latched Progressing condition is taken off K-ORC's status.
+  # Remove a Progressing condition with a terminal error from the status, so that K-ORC retries.
   - apiGroups: [openstack.k-orc.cloud]
     resources:
       - projects/status
@@ -112,49 +115,54 @@ rules:
       - roleassignments/status
       - applicationcredentials/status
     verbs: [patch]
-  # Account: a password Secret is created beside the plane, and the source Secret applied beside the registration; publish reads both and
-  # the delivered one. Superseded passwords and teardown: list by label, delete. Watcher: list and watch, as metadata only.
-  # Databases: client certificate, issued credential and CA bundle are read; the delivered Secret is applied beside the order, and deleted.
-  # Users and application credentials: generations, login and source are written beside the plane, the delivered Secret beside the order.
-  # Target clusters: the kubeconfigs in c5c3-clusters are got, listed and watched.
+  # KeystoneServices: write the password Secret in the ControlPlane's namespace and the source Secret in the order's
+  # namespace, read them and the delivered Secret, and delete them when they are no longer needed.
+  # Databases: read the client certificate, issued credential and CA bundle, and write and delete the delivered Secret.
+  # Users and application credentials: write the internal Secrets in the ControlPlane's namespace, and the delivered
+  # Secret in the order's namespace.
+  # Target clusters: read and watch the kubeconfigs in c5c3-clusters. For other Secrets, only metadata is watched.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch, delete]
-  # Publish, beside the registration: both delivery objects are applied and read, and a PushSecret that has stopped for good is deleted.
-  # Users and application credentials: the backup is a PushSecret beside the plane. Sweep and teardown: list, delete. Watcher: list and watch.
+  # KeystoneServices: manage the PushSecret and ExternalSecret that deliver the credential to the order's namespace. A
+  # PushSecret that has stopped permanently is deleted.
+  # Users and application credentials: manage the backup PushSecret in the ControlPlane's namespace.
   - apiGroups: [external-secrets.io]
     resources: [externalsecrets, pushsecrets]
     verbs: [get, list, watch, create, patch, delete]
-  # Account: the plane's store must be Ready before anything is delivered through it. Databases: the same store has OpenBao's address.
-  # Watcher: list and watch, since orders are built from it.
+  # Check that the ControlPlane's secret store is Ready before delivering through it, read OpenBao's address from it for
+  # databases, and reconcile orders when it changes.
   - apiGroups: [external-secrets.io]
     resources: [secretstores, clustersecretstores]
     verbs: [get, list, watch]
-  # Databases, beside the MariaDB: list finds the owner of a schema; patch is the apply and sets the policy before a deletion. Teardown: list,
-  # delete. Watcher: list and watch. Keystone may be placed on a target cluster: the same rights are there.
+  # Manage Databases in the MariaDB's namespace. The worker lists them to find the owner of a schema, and patches the
+  # cleanup policy before deleting one. If Keystone runs on a target cluster, the same permissions are needed there.
   - apiGroups: [k8s.mariadb.com]
     resources: [databases]
     verbs: [list, watch, create, patch, delete]
-  # Databases: the shared MariaDB must be Ready before anything is written. Start of the worker: list, whether it is served.
+  # Check that the shared MariaDB is Ready before writing anything. At startup, list checks that the CRD is installed.
   - apiGroups: [k8s.mariadb.com]
     resources: [mariadbs]
     verbs: [get, list]
-  # Databases, beside the plane: the identity and the client certificate by which OpenBao is reached, shared by all orders of the plane.
+  # Create the ServiceAccount with which a ControlPlane's database orders authenticate to OpenBao, in its namespace.
   - apiGroups: [""]
     resources: [serviceaccounts]
     verbs: [get, create, patch]
-  # Databases: as the line above. Start of the worker: list, whether it is served.
+  # Create the OpenBao client certificate for those orders. At startup, list checks that the CRD is installed.
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, list, create, patch]
-  # Databases, beside the plane: the generator that reads a credential from OpenBao. Teardown: list, delete. Watcher: list and watch.
+  # Manage the generators that request database credentials from OpenBao, in the ControlPlane's namespace.
   - apiGroups: [generators.external-secrets.io]
     resources: [vaultdynamicsecrets]
     verbs: [get, list, watch, create, patch, delete]
-  # Claim, in the plane's namespace: one Lease per identity in Keystone, create only; get names the holder; teardown deletes all that carry the
-  # order's labels at once; patch takes them off the claim of a schema that stays. In our own namespace: the watcher's Lease, and at the worker's start CobaltCore's
-  # (c5c3.openstack.c5c3.io): while that is renewed, we do not run. Start of `run`: list finds another installation's Lease in any namespace.
-  # Lockouts, beside the plane: admit reads the Lease, the watcher lists and watches them, patch writes the report, and delete ends an undo.
+  # Claims: create one Lease per Keystone name in the ControlPlane's namespace, and read it to find its holder. Teardown
+  # deletes an order's claims by label, or removes the labels from the claim of a retained schema.
+  # Leader election: create and read the watcher's Lease in the operator's namespace.
+  # Startup: the worker does not run while CobaltCore renews its Lease (c5c3.openstack.c5c3.io), and `run` lists Leases
+  # in all namespaces to detect another installation.
+  # Revocations: read and watch their Leases in the ControlPlane's namespace, patch them to report progress, and delete
+  # them when a revocation is undone.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, patch, delete, deletecollection]
@@ -178,7 +186,7 @@ metadata:
   name: c5c3-orders-leader
   namespace: c5c3-system
 rules:
-  # Watcher: its own Lease makes one of several replicas active, and is renewed; get and create are granted above.
+  # Renew the watcher's leader election Lease. The ClusterRole above grants get and create.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [update]
@@ -197,7 +205,7 @@ subjects:
     name: c5c3-operator
     namespace: c5c3-system
 ---
-# Target clusters are registered by Secrets in this namespace, and by no other Secret.
+# Only Secrets in this namespace can register target clusters.
 apiVersion: v1
 kind: Namespace
 metadata:

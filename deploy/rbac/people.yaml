@@ -1,8 +1,9 @@
-# Roles for people, on the management cluster and on target clusters. All but the last aggregate to Kubernetes' view, edit and admin,
-# so a namespace's existing bindings cover orders. An order still needs the ControlPlane's consent (spec.namespaceAssignments).
+# User-facing roles for the management cluster and for target clusters. All but the last are aggregated into the
+# built-in view, edit and admin roles, so a namespace's existing bindings cover orders. The ControlPlane must still
+# allow the namespace in spec.namespaceAssignments.
 #
-# Writing a KeystoneService does not aggregate, because its author can request any role on any project and so become Keystone's administrator.
-# Grant it separately, on the management cluster:
+# Write access to KeystoneServices is not aggregated, because anyone who can create one can request any role on any
+# project, and so become a Keystone administrator. Grant it separately, on the management cluster:
 #   kubectl -n team-b create rolebinding services --clusterrole=c5c3-orders-services-edit --group=team-b
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -11,7 +12,7 @@ metadata:
   labels:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
-  # An order holds no secret.
+  # Orders contain no secret data.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects
@@ -31,7 +32,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
-  # Without the status subresource, because the operator trusts the ids in it.
+  # The status subresource is excluded, because the operator trusts the IDs in it.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects

@@ -1,10 +1,10 @@
-# Further rights of the worker on the management cluster, for an installation that serves ControlPlanes (C5C3_SERVE_PLANES).
+# Additional permissions that the worker needs on the management cluster to manage ControlPlanes (C5C3_SERVE_PLANES).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: c5c3-orders-planes
 rules:
-  # Report. The product never writes a plane's spec or metadata.
+  # Write the status. The operator never changes a ControlPlane's spec or metadata.
   - apiGroups: [c5c3.io]
     resources: [controlplanes/status]
     verbs: [patch]
@@ -27,11 +27,12 @@ kind: ClusterRole
 metadata:
   name: c5c3-orders-stores
 rules:
-  # Only with C5C3_PLANES_OPENBAO_URL: the store is applied in the plane's namespace and in those that may register services.
+  # Needed only with C5C3_PLANES_OPENBAO_URL. Create a SecretStore in the ControlPlane's namespace, and in each
+  # namespace that may order KeystoneServices.
   - apiGroups: [external-secrets.io]
     resources: [secretstores]
     verbs: [create, patch]
-  # One list finds the stores that lack their ServiceAccount, however many namespaces may register services.
+  # Find the SecretStores whose ServiceAccount is missing, with a single request for all namespaces.
   - apiGroups: [""]
     resources: [serviceaccounts]
     verbs: [list]

@@ -1,7 +1,7 @@
-# Rights of the kubeconfig that registers a target cluster, in every namespace: the chart target-cluster-access binds the same roles in
-# the assigned namespaces alone. Orders live on a target cluster, with the Secrets that are
-# delivered to them; planes, children and claims are on the management cluster. Where Keystone is placed here, so are its MariaDB and the
-# Databases.
+# Permissions for the kubeconfig that registers a target cluster. This file grants them in all namespaces, whereas the
+# target-cluster-access chart binds the same roles only in the assigned namespaces.
+# A target cluster contains orders and their delivered Secrets. ControlPlanes, children and claims are on the management
+# cluster. If Keystone runs on the target cluster, its MariaDB and the Database objects are there too.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -18,8 +18,8 @@ kind: ClusterRole
 metadata:
   name: c5c3-operator
 rules:
-  # Watcher: list and watch. Worker: get in admit, report and settle; update sets and releases the teardown finalizer.
-  # References: get reads the order that another one names; list finds duplicates and the orders that hold a deletion.
+  # The watcher lists and watches orders. The worker reads them, and updates them to add or remove the teardown
+  # finalizer. It also reads referenced orders, and lists orders to find duplicates and those that block a deletion.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects
@@ -30,7 +30,7 @@ rules:
       - keystonecatalogentries
       - rabbitmqvhosts
     verbs: [get, list, watch, update]
-  # Report: status is a JSON merge patch that carries the resourceVersion it was computed from.
+  # Write the status, as a JSON merge patch that includes the resourceVersion it was computed from.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects/status
@@ -41,7 +41,7 @@ rules:
       - keystonecatalogentries/status
       - rabbitmqvhosts/status
     verbs: [patch]
-  # Clusters that run OwnerReferencesPermissionEnforcement ask for this before an owner reference to an order may block its deletion.
+  # Required to set blockOwnerDeletion on owner references if the cluster enables OwnerReferencesPermissionEnforcement.
   - apiGroups: [c5c3.io]
     resources:
       - keystoneprojects/finalizers
@@ -52,16 +52,17 @@ rules:
       - keystonecatalogentries/finalizers
       - rabbitmqvhosts/finalizers
     verbs: [update]
-  # Admit: the namespace of an order owns the delivered Secret, beside the order.
+  # Read an order's namespace to make it a co-owner of the delivered Secret.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # Delivery: the delivered Secret is read, applied beside its order, and deleted with it; a CA bundle is read. Watcher: list and watch, as
-  # metadata only.
+  # Read, write and delete the delivered Secret in the order's namespace, and read CA bundles. The watcher lists and
+  # watches only metadata.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch, delete]
-  # Watcher: list and watch, in every namespace that is registered; only those beside a Keystone trigger a reconciliation.
+  # The watcher watches Databases in all registered namespaces. Only those in a Keystone's namespace trigger a
+  # reconciliation.
   - apiGroups: [k8s.mariadb.com]
     resources: [databases]
     verbs: [list, watch]
@@ -84,12 +85,12 @@ kind: ClusterRole
 metadata:
   name: c5c3-operator-keystone
 rules:
-  # Databases of a Keystone that is placed here: list (above) finds the owner of a schema; patch is the apply and sets the policy before a
-  # deletion. Teardown: list, delete.
+  # Manage Databases if Keystone runs on this cluster. The worker lists them (granted above) to find the owner of a
+  # schema, and patches the cleanup policy before deleting one.
   - apiGroups: [k8s.mariadb.com]
     resources: [databases]
     verbs: [create, patch, delete]
-  # Databases of a Keystone that is placed here: its MariaDB must be Ready before anything is written.
+  # Check that the MariaDB is Ready before writing anything.
   - apiGroups: [k8s.mariadb.com]
     resources: [mariadbs]
     verbs: [get]

@@ -1,4 +1,5 @@
-# Replaces the password of the KeystoneService reports (keystoneservice.yaml) once. A new copy does so again.
+# Rotates the password of the KeystoneService "reports" (keystoneservice.yaml) once. Recreating this object triggers
+# another rotation.
 apiVersion: c5c3.io/v1alpha1
 kind: CredentialRotation
 metadata:

@@ -1,5 +1,6 @@
-# A login for the user and project of keystoneroleassignment.yaml. It is replaced every week, and the old one works for 12 more hours.
-# The name differs from the user's, because both orders deliver a Secret <name>-credentials.
+# An application credential for the user and project in keystoneroleassignment.yaml. It is rotated weekly, and the
+# previous credential stays valid for 12 hours. Its name must differ from the KeystoneUser's, because both orders write
+# a Secret named <name>-credentials. To print the credential:
 #   c5c3-orders credentials ksappcred/audit-job -n team-ext
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneApplicationCredential

@@ -1,4 +1,5 @@
-# A service of the type dns in the catalog. The plane's entry for team-a needs allowCatalogEntries: true.
+# Registers a dns service in the Keystone catalog. The ControlPlane's namespace assignment for team-a must set
+# allowCatalogEntries: true.
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneCatalogEntry
 metadata:

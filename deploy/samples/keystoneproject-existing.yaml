@@ -1,6 +1,7 @@
-# A project that is in Keystone already, here in the domain corp. It is used, and never changed or deleted. The platform team allows it first:
+# Uses a project that already exists in the Keystone domain "corp". The operator never changes or deletes it. The
+# platform team must allow the project first:
 #   c5c3-orders plane assign cp-ext -n openstack-ext team-ext --project library --project-domain corp
-# Until then the order reads Ready=False with ProjectReady's reason ProjectNotAllowed.
+# Until then, the order reports Ready=False, and its ProjectReady condition has the reason ProjectNotAllowed.
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneProject
 metadata:

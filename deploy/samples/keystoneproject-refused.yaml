@@ -1,6 +1,6 @@
-# An order that is refused: the project of the plane's own image service is reserved. Names are compared as Keystone compares them,
-# ignoring case and accents, so capitals do not help. It is admitted, makes nothing, and reads Ready=False with ProjectReady's reason
-# ProjectCollision:
+# An order that the operator rejects, because the project name is reserved for the ControlPlane's image service. As in
+# Keystone, names that differ only in case or accents count as the same name. Kubernetes accepts the order, but nothing
+# is created. The order reports Ready=False, and its ProjectReady condition has the reason ProjectCollision:
 #   kubectl -n team-a describe keystoneproject borrowed-name
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneProject

@@ -1,6 +1,6 @@
-# The same on a target cluster: apply this one there, with that cluster's kubeconfig. The project is made in the plane of the management
-# cluster, whose spec.namespaceAssignments has an entry for team-a with this cluster's name. The Keystone name is given here; without
-# projectName it would be the order's own name.
+# A project ordered from a target cluster. Apply this file with that cluster's kubeconfig. The ControlPlane is on the
+# management cluster, and its spec.namespaceAssignments must have an entry for team-a on the target cluster. projectName
+# sets the name in Keystone, and defaults to the order's name.
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneProject
 metadata:

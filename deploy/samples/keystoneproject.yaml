@@ -1,7 +1,7 @@
-# A project called "reporting", ordered from the plane cp in the namespace openstack. The plane lets team-a order by an entry in its
-# spec.namespaceAssignments. Watch it with
+# A project named "reporting", ordered from the ControlPlane openstack/cp, which lists team-a in
+# spec.namespaceAssignments. To watch its progress:
 #   kubectl -n team-a get keystoneproject reporting --watch
-# and when it is Ready, its Keystone id is in
+# Once it is Ready, get the project's ID in Keystone:
 #   kubectl -n team-a get keystoneproject reporting -o jsonpath='{.status.projectID}'
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneProject
@@ -13,5 +13,5 @@ spec:
     name: cp
     namespace: openstack
   description: Monthly reports
-  # The project stays when the order goes. Change this to Delete to have it deleted with the order.
+  # Retain keeps the project when the order is deleted. Use Delete to delete the project too.
   deletionPolicy: Retain

@@ -1,5 +1,5 @@
-# The members of an existing group get a role on the project of tenant.yaml, and log in with their own accounts. The plane cp-ext has
-# the group in allowedGroups of team-ext:
+# Grants an existing group a role on the project in tenant.yaml. Its members log in with their own accounts. The
+# ControlPlane cp-ext must list the group in allowedGroups for team-ext:
 #   c5c3-orders plane assign cp-ext -n openstack-ext team-ext --group developers
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneRoleAssignment

@@ -1,5 +1,5 @@
-# The role reader for the user of keystoneuser.yaml on the project of tenant.yaml. The order waits for both. The role must be in
-# allowedRoles of the namespace's entry in the plane's spec.namespaceAssignments.
+# Grants the user in keystoneuser.yaml the reader role on the project in tenant.yaml. The order waits for both. The
+# ControlPlane must list the role in allowedRoles for this namespace (spec.namespaceAssignments).
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneRoleAssignment
 metadata:

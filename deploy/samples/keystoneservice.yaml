@@ -1,8 +1,9 @@
-# A service of team-b, registered with the plane cp-ext, whose Keystone is external: an entry in the catalog with two endpoints, and
-# an account with a project of its own. The plane lets team-b register by its spec.korc.serviceRegistrations.allowedNamespaces. The
-# generated password travels through OpenBao; what the service reads is the Secret reports-credentials beside the order:
+# Registers a service with the external Keystone of the ControlPlane cp-ext. The order creates a catalog entry with two
+# endpoints, and an account with its own project. The ControlPlane must list team-b in
+# spec.korc.serviceRegistrations.allowedNamespaces. The generated password is delivered through OpenBao to the Secret
+# reports-credentials in the order's namespace. To print the credential:
 #   c5c3-orders credentials kssvc/reports -n team-b
-# A new password, and which generation it is:
+# To rotate the password and print its new generation:
 #   temporal workflow update execute --workflow-id KeystoneService:team-b/reports --name rotate
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneService

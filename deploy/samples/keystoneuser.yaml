@@ -1,4 +1,5 @@
-# A user called "auditor", with a new password every week. The login is unscoped; keystoneroleassignment.yaml adds a role.
+# A user named "auditor", whose password is rotated weekly. The credential is unscoped, and keystoneroleassignment.yaml
+# grants the user a role. To print the credential:
 #   c5c3-orders credentials ksuser/auditor -n team-ext
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneUser

@@ -1,5 +1,6 @@
-# A schema `reports` on the MariaDB of ControlPlane cp, and a credential for it in Secret reports-db-credentials, replaced every day. Deleting the
-# order revokes the credential and drops the schema; without deletionPolicy the schema would stay.
+# A schema named "reports" on the MariaDB of the ControlPlane cp. Its credential is written to the Secret
+# reports-db-credentials and rotated daily. Deleting the order revokes the credential and drops the schema. If you omit
+# deletionPolicy, the schema is kept.
 apiVersion: c5c3.io/v1alpha1
 kind: MariaDBDatabase
 metadata:

@@ -1,5 +1,6 @@
-# A vhost on the message bus of ControlPlane cp, and a user for it. The Secret jobs-credentials has its transport_url. The user is replaced
-# every 30 days, so restart the workload when the Secret changes. Without deletionPolicy, the vhost would outlive the order.
+# A vhost and a RabbitMQ user on the broker of the ControlPlane cp. The Secret jobs-credentials contains the
+# transport_url. The user is replaced every 30 days, so restart your workload when the Secret changes. If you omit
+# deletionPolicy, the vhost is kept when the order is deleted.
 apiVersion: c5c3.io/v1alpha1
 kind: RabbitMQVhost
 metadata:

@@ -1,7 +1,9 @@
-# Everything that a team needs to log in: a user, a project, a role and an application credential. The orders wait for each other, so
-# they can be applied and deleted together. The plane cp-ext assigns team-ext, with member in its allowedRoles.
+# Everything that a team needs to log in: a user, a project, a role and an application credential. The orders wait for
+# each other, so you can apply and delete them together. The ControlPlane cp-ext must assign the namespace team-ext,
+# with member in allowedRoles. To wait until the orders are Ready:
 #   c5c3-orders wait -f deploy/samples/tenant.yaml
-# The password is in the Secret shop-owner-credentials. Programs should use the application credential, which rotates with an overlap:
+# The password is in the Secret shop-owner-credentials. Workloads should use the application credential instead, because
+# the previous one stays valid for a grace period after each rotation:
 #   c5c3-orders credentials ksappcred/shop-app -n team-ext
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneUser
@@ -22,7 +24,7 @@ spec:
   controlPlaneRef:
     name: cp-ext
     namespace: openstack-ext
-  # The project stays when the order goes. Change this to Delete to have it deleted with the order.
+  # Retain keeps the project when the order is deleted. Use Delete to delete the project too.
   deletionPolicy: Retain
 ---
 apiVersion: c5c3.io/v1alpha1
