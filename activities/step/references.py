@@ -106,10 +106,19 @@ async def _has_children(ctx: StepContext, registry: Registry, reference: Referen
     if gates.cluster_name(ref) or gates.order_name(ref):
         return False  # a name that is too long for a label has never had children
     labels = registry[ref.kind].marks(ref, source.uid).labels
+    if await _children(ctx, reference.child, labels):
+        return True
+    if reference.record is None or source.deletion_timestamp is None:
+        return False
+    kind, annotation = reference.record
+    return any(annotation in child.annotations for child in await _children(ctx, kind, labels))
+
+
+async def _children(ctx: StepContext, kind: Kind, labels: Mapping[str, str]) -> list[Meta]:
     with suppress(NotServed):
-        children = await ctx.management.list(reference.child, ctx.inputs.order.plane_namespace, labels=labels)
-        return bool(children["items"])
-    return False
+        listed = await ctx.management.list(kind, ctx.inputs.order.plane_namespace, labels=labels)
+        return [Meta.model_validate(child["metadata"]) for child in listed["items"]]
+    return []
 
 
 def _held_by(ctx: StepContext, reference: Reference, holders: Sequence[Meta]) -> Verdict:

@@ -37,6 +37,8 @@ class Reference:
     child   the kind of the source's children that use the target. A source that was created during the target's
             deletion holds it only with such a child, and so does a deleted source whose namespace is gone. Without
             this field, every source holds
+    record  the kind and annotation of the child that records an unfinished revocation. A deleted source also holds
+            with this child, because its `child` is gone before Keystone has confirmed the revocation
 
     `divided_by` narrows the events: two orders signal each other only if it returns the same text for both specs.
     """
@@ -51,6 +53,7 @@ class Reference:
     shared: tuple[str, ...] = ()
     stay: timedelta = timedelta()
     child: Kind | None = None
+    record: tuple[Kind, str] | None = None
     divided_by: Callable[[Spec], str] = lambda _spec: ""
 
     @property

@@ -35,6 +35,15 @@ KINDS: dict[type[Story], int] = {
 }
 """The number of random stories in CI. `make prove` and `make explore` play ten times as many."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
+    "a user that is deleted while the revocation of its role is unconfirmed": (
+        Sharing,
+        V3_PRE,
+        """
+        the order 'one' is deleted; a minute passes
+        a gateway answers 404 in Keystone's place; 10 s pass
+        the order 'two-people' is deleted; a minute passes
+        """,
+    ),
     "a revocation that goes on only after K-ORC's longest pause": (
         Tenants,
         V2_6,

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import logging
 
+import pytest
+
 from tests.support.stories.tenants import story_test
 from tests.support.world import run
 from worker.cli import orders
 from worker.cli.doctor.orders import deletions
 from workflows.api.kinds import NAMESPACE
+from workflows.keystone.teardown.revocation import REVOKES
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 
@@ -39,6 +42,25 @@ async def test_user_and_project_are_deleted_after_the_outage_but_not_before_the_
     await story.admin.create(NAMESPACE, {"metadata": {"name": story.tenant}})
     await story.turns(4)
     assert [await story.world.find(ref) for ref in story.refs("one")] == [None] * 4
+
+
+@pytest.mark.parametrize(("source", "target"), [("credential", "role"), ("role", "user"), ("role", "project")])
+@story_test
+async def test_order_blocks_a_deletion_until_keystone_has_confirmed_its_revocation(story, source, target):
+    await story.keystone_stops()
+    await story.delete("one")
+    await story.turns(3, 60)
+    await force_delete_namespace(story)
+    await story.keystone_answers()
+    blocked = []
+    for _ in range(40):
+        await story.turns(1)
+        await story.others_act()  # K-ORC releases the child before the order has begun to search for its resource
+        metas = [live["metadata"] for live in story.admin.objects.values()]
+        if any(meta["name"].startswith(f"one-{source}") and REVOKES in meta.get("annotations", {}) for meta in metas):
+            blocked.append(bool((await story.world.torn_down(story.part("one", target))).held))
+    assert set(blocked) == {True}
+    assert story.made_for_orders() == {}
 
 
 @story_test

@@ -94,6 +94,11 @@ PROBED = {
 _FILTERED_BY = ("roleRef", "userRef", "groupRef", "projectRef", "domainRef", "description")
 
 
+def record_of(kind: Kind) -> tuple[Kind, str]:
+    """Returns the kind and annotation of the probe that exists until the revocation of such a child is confirmed."""
+    return PROBED[kind].probe_kind, REVOKES
+
+
 def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
     """Prepares the deletion of a role assignment or credential (stage 1 above). Returns READY once it may be deleted.
 
