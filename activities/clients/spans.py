@@ -1,4 +1,4 @@
-"""The span of a request to an API server or to OpenBao."""
+"""The span of a request to an API server or to OpenBao, which follows OpenTelemetry's HTTP client conventions."""
 
 from __future__ import annotations
 
@@ -6,27 +6,50 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from opentelemetry import trace
+from yarl import URL
 
 from activities.clients.errors import ClusterError, OpenBaoError
 from workflows.api.openbao import TAKEN
 
 
 @contextmanager
-def request_span(tracer: trace.Tracer, name: str, attributes: Mapping[str, str]) -> Iterator[trace.Span]:
+def request_span(
+    tracer: trace.Tracer, method: str, target: str, url: str, attributes: Mapping[str, str]
+) -> Iterator[trace.Span]:
     """Adds a request to the current trace. A request without one, such as a Lease's renewal, is not recorded."""
     if not trace.get_current_span().is_recording():
         yield trace.INVALID_SPAN
         return
     with tracer.start_as_current_span(
-        name, attributes=attributes, record_exception=False, set_status_on_exception=False
+        f"{method} {target}",
+        kind=trace.SpanKind.CLIENT,
+        attributes={"http.request.method": method, **_server_attributes(url), **attributes},
+        record_exception=False,
+        set_status_on_exception=False,
     ) as span:
         try:
             yield span
         except Exception as error:
             if not _is_an_answer(error):
+                span.set_attribute("error.type", _error_type(error))
                 span.record_exception(error)
                 span.set_status(trace.StatusCode.ERROR, f"{type(error).__name__}: {error}")
             raise
+
+
+def _server_attributes(url: str) -> dict[str, str | int]:
+    try:
+        parsed = URL(url).with_user(None)
+        return {"server.address": parsed.host or "", "server.port": parsed.port or 0, "url.full": str(parsed)}
+    except ValueError:
+        return {}  # the request reports the invalid URL
+
+
+def _error_type(error: Exception) -> str:
+    """Returns the HTTP status of an error response, and otherwise the name of the exception."""
+    if isinstance(error, ClusterError | OpenBaoError) and error.status >= 300:
+        return str(error.status)
+    return type(error).__name__
 
 
 def _is_an_answer(error: Exception) -> bool:

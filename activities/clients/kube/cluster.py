@@ -291,7 +291,8 @@ class Cluster:
             path += f"?{urlencode(query)}"
         headers = {"Accept": accept, "Content-Type": content_type or "application/json"}
         request = Request(method, kind, path, context, headers, _yaml(body) if content_type == _APPLY else body)
-        with request_span(_tracer, f"{method} {kind.plural}", attributes) as span:
+        url = self.connection.transport.server + path
+        with request_span(_tracer, method, kind.plural, url, attributes) as span:
             return await self.connection.call(request, span)
 
 

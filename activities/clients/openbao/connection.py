@@ -126,9 +126,9 @@ class OpenBaoConnection:
         With `absent`, a 404 for a missing entry returns None. A 404 because nothing is mounted at the path still
         raises.
         """
-        name = f"{method} {path.split('/')[0]}"
+        url = f"{self._bao.server.rstrip('/')}/v1/{path}"
         with (
-            request_span(_tracer, name, {"openbao.path": path}) as span,
+            request_span(_tracer, method, path.split("/")[0], url, {"openbao.path": path}) as span,
             openbao_request(method) as answered,
         ):
             try:

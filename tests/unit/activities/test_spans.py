@@ -12,6 +12,7 @@ from temporalio.testing import ActivityEnvironment
 
 from activities.clients.errors import Failure
 from activities.clients.openbao.sessions import OpenBao
+from activities.clients.spans import request_span
 from tests.support.fakes import scripted_apiserver, scripted_openbao
 from tests.support.fakes.scripted_openbao import NAME, ROLE
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -37,6 +38,20 @@ async def test_absent_or_changed_object_is_no_error(told, status, is_ok):
         spans = await spans_of_a_step(told, lambda: cluster.list(KEYSTONE_PROJECT))
     request = spans["GET keystoneprojects"]
     assert (request.attributes["http.response.status_code"], request.status.is_ok) == (status, is_ok)
+    assert request.attributes.get("error.type") == (None if is_ok else str(status))
+    assert (request.kind, request.attributes["http.request.method"]) == (trace.SpanKind.CLIENT, "GET")
+    host, port = request.attributes["server.address"], request.attributes["server.port"]
+    assert f"//{host}:{port}/apis/" in request.attributes["url.full"]
+
+
+def test_span_of_a_failed_connection_has_the_error_type_and_no_password(told):
+    tracer = trace.get_tracer("test")
+    url = "https://me:s3cret@bao.example.org/v1/sys"
+    with suppress(TimeoutError), tracer.start_as_current_span("step"), request_span(tracer, "GET", "sys", url, {}):
+        raise TimeoutError
+    attributes = told.exporter.get_finished_spans()[0].attributes
+    assert attributes["url.full"] == "https://bao.example.org/v1/sys"
+    assert (attributes["server.port"], attributes["error.type"]) == (443, "TimeoutError")
 
 
 async def test_request_outside_a_step_starts_no_trace(told):
@@ -59,3 +74,4 @@ async def test_only_a_failure_of_openbao_is_an_error(told, tmp_path, status, tex
         server.answer(f"GET {ROLE}", status, {"errors": [text]})
         spans = await spans_of_a_step(told, read_role)
     assert spans["GET database"].status.is_ok == is_ok
+    assert spans["GET database"].attributes.get("error.type") == (None if is_ok else str(status))
