@@ -4,7 +4,7 @@ PYTHON ?= $(shell python3 -m deploy.local.interpreter || echo python3)
 CLUSTERED = 0
 FORM = $(if $(filter-out 0 no false,$(CLUSTERED)),--clustered)
 INSTANCE ?= $(if $(FORM),clustered,demo)
-PREFIX = ~/.local
+PREFIX ?= ~/.local
 DESTINATION = $(patsubst ~%,$(HOME)%,$(PREFIX))
 RUN = .venv/bin/python
 # Only make's command line sets these two, so that a variable of the environment cannot shorten a run.

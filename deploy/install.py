@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import compileall
 import os
 import shlex
 import sys
+import sysconfig
 import tomllib
 from pathlib import Path
 
@@ -24,6 +26,8 @@ def install(folder: Path) -> None:
     print(f"Installing c5c3-orders {project['version']} into {sys.prefix}.", flush=True)
     environment.install(ROOT / "deploy" / "image" / "requirements.lock")
     environment.install_project(ROOT)
+    # Users who cannot write to the prefix would otherwise compile every module at every start.
+    compileall.compile_dir(sysconfig.get_path("purelib"), quiet=2, workers=0)
     folder.mkdir(parents=True, exist_ok=True)
     for link, script in links.items():
         link.unlink(missing_ok=True)
