@@ -112,6 +112,10 @@ async def test_wait_for_several_orders_names_each_order_that_is_not_ready_in_tim
     assert (said.code, said.out) == (1, f"{early.workflow_id}: Ready=True\n")
     errors = [line.split()[1] for line in said.err.splitlines() if line.startswith("error:")]
     assert errors == [each.workflow_id for each in late]
+    lines = (await cli(world, f"{wait} --timeout 1 -o json")).json["error"]["message"].splitlines()
+    reasons = [line.partition(" after 1 s: ")[2] for line in lines]
+    assert reasons[0]
+    assert reasons == [reasons[0]] * len(late)
     for ref in late:
         await report(world, ref, "True", "AllReady")
     assert len((await cli(world, f"{wait} -o json")).json["orders"]) == 13

@@ -67,15 +67,15 @@ async def run(
     if output not in show.DATA:
         for result in results:
             print(f"{result.order}: {result.state}")
-    if late := _late_orders(awaited, timeout):
+    if late := _late_orders(awaited, timeout, brief=output not in show.DATA):
         raise NotDone(late[0], more=late[1:])
     if output in show.DATA:
         show.data(results[0] if isinstance(named, OrderName) else WaitedAll(orders=results), output)
     return 0
 
 
-def _late_orders(awaited: Sequence[_Awaited], timeout: float) -> list[str]:
-    """Returns a line for each order that has not reached its goal. A common obstacle is written out once."""
+def _late_orders(awaited: Sequence[_Awaited], timeout: float, *, brief: bool) -> list[str]:
+    """Returns a line for each order that has not reached its goal. With `brief`, a common obstacle appears once."""
     lines = []
     first_with: dict[str, str] = {}
     for order in awaited:
@@ -83,7 +83,7 @@ def _late_orders(awaited: Sequence[_Awaited], timeout: float) -> list[str]:
             continue
         name = order.ref.workflow_id
         first = first_with.setdefault(order.obstacle, name)
-        obstacle = order.obstacle if first == name else f"as for {first}"
+        obstacle = order.obstacle if first == name or not brief else f"as for {first}"
         lines.append(f"{name} is not {order.state} after {timeout:g} s: {obstacle}")
     return lines
 
