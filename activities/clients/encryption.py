@@ -138,7 +138,7 @@ def active_key(keys: Mapping[str, bytes], wanted: str | None, folder: Path) -> s
 
 
 def _key(file: Path) -> bytes:
-    content = file.read_bytes()
+    content = saved.read(file)
     bare = content.removeprefix(codecs.BOM_UTF8)
     forms = [content, bare, bare.removesuffix(b"\n"), bare.removesuffix(b"\r\n")]  # a raw key may end in any byte
     with suppress(saved.Unreadable):

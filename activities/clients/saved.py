@@ -8,16 +8,43 @@ from __future__ import annotations
 
 import base64
 import codecs
+import errno
 import re
+from pathlib import Path
+from typing import BinaryIO
 
+MAX_MIB = 32
+"""The size limit of a file that a user names. It is enough for the manifests of 10,000 orders."""
 NAMESPACE = re.compile("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 """The name of a namespace: an RFC 1123 label."""
 
+_CHUNK_BYTES = 64 * 1024
 _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----((?:(?!-----).)*)-----END \1-----", re.DOTALL)
 
 
 class Unreadable(ValueError):
     """Content that cannot be used. The message, such as "is empty", follows the name of the file or field."""
+
+
+class TooLarge(OSError):
+    """A file or stream that exceeds `MAX_MIB`."""
+
+
+def read(file: Path | str) -> bytes:
+    """Returns the content of a file, pipe or device. Raises OSError, such as `TooLarge`."""
+    with open(file, "rb") as stream:
+        return read_stream(stream, str(file))
+
+
+def read_stream(stream: BinaryIO, name: str) -> bytes:
+    content = bytearray()
+    while chunk := stream.read(_CHUNK_BYTES):
+        content += chunk
+        if len(content) > MAX_MIB * 2**20:
+            raise TooLarge(errno.EFBIG, f"File is larger than {MAX_MIB} MiB", name)
+        if len(chunk) < _CHUNK_BYTES:
+            break  # a terminal would wait for a second Ctrl-D
+    return bytes(content)
 
 
 def text(content: bytes | str, errors: str = "strict") -> str:

@@ -89,6 +89,9 @@ def run(options: argparse.Namespace) -> None:
         return
     reviewer = _reviewer(options) if options.step in ("setup-auth", "all") else None
     cert = (options.cert, options.key)
+    for file in (options.ca, *cert):
+        if Path(file).is_file():
+            _read(file, lambda _content: "")  # checks the size, because OpenSSL reads these files without a limit
     connection = Connection(options.url, options.ca, cert, _read(options.token_file), options.openbao_namespace)
     bootstrap = Bootstrap(connection, overwrite=getattr(options, "overwrite", False), report=print)
     if options.step == "setup-database-tenant":
@@ -126,9 +129,11 @@ def _reviewer(options: argparse.Namespace) -> Reviewer:
 
 def _read(file: str, parse: Callable[[bytes], str] = saved.token) -> str:
     try:
-        return parse(sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes())
+        return parse(saved.read_stream(sys.stdin.buffer, "standard input") if file == "-" else saved.read(file))
     except saved.Unreadable as error:
         raise BootstrapError(f"{'standard input' if file == '-' else file} {error}") from None
+    except OSError as error:
+        raise BootstrapError(f"{error.filename} cannot be read: {error.strerror}") from None
 
 
 def main(argv: Sequence[str] | None = None, prog: str = PROGRAM) -> int:

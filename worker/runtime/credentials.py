@@ -57,7 +57,7 @@ def _authority(file: Path | None) -> bytes | None:
     if file is None:
         return None
     try:
-        content = saved.pem(file.read_bytes())
+        content = saved.pem(saved.read(file))
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=content.decode())
     except (ssl.SSLError, saved.Unreadable):
         raise BadCredentials(f"C5C3_TEMPORAL_TLS_CA {file} holds no certificate: it is a PEM file with one") from None
@@ -83,7 +83,7 @@ def _pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, Non
 
 def _pem(setting: str, file: Path) -> bytes:
     try:
-        return saved.pem(file.read_bytes())
+        return saved.pem(saved.read(file))
     except saved.Unreadable as error:
         raise BadCredentials(f"{setting} {file} {error}: use an unencrypted PEM file") from None
 

@@ -52,7 +52,7 @@ class _Unusable(ValueError):
 def read(file: Path) -> Fields:
     """Reads and parses a kubeconfig file."""
     try:
-        return parse(file.read_bytes(), f"the kubeconfig {file}")
+        return parse(saved.read(file), f"the kubeconfig {file}")
     except OSError as error:
         raise BadKubeconfig(f"the kubeconfig {file} cannot be read: {error.strerror}") from None
 
@@ -229,7 +229,7 @@ def _credential(fields: Fields, inline: str, file: str, folder: Path, parser: Ca
     path = folder / _string(fields, file)
     try:
         if not value:
-            return parser(path.read_bytes()) if fields.get(file) else None
+            return parser(saved.read(path)) if fields.get(file) else None
         is_base64 = inline.endswith("-data") and "-----" not in value  # people also paste PEM there
         return parser(saved.from_base64(value) if is_base64 else value)
     except saved.Unreadable as error:

@@ -67,7 +67,7 @@ class OpenBao:
         from activities.clients.openbao.connection import OpenBaoConnection, tls
 
         try:
-            jwt = saved.token(self._token_file.read_bytes())
+            jwt = saved.token(saved.read(self._token_file))
         except (OSError, saved.Unreadable) as error:
             cause = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else error
             text = f"the ServiceAccount token {self._token_file} {cause}"

@@ -70,8 +70,9 @@ def test_a_misspelt_order_is_refused(tmp_path, fields):
         (f"{A}---\n{A}{B}", r"line 11\). Is a --- missing"),
         (f"{A}---\n" + yaml.safe_dump([order("b")]), "not an object"),
         (f"{A}---\n{B}\tspec: 1\n", r"not valid YAML \(line 10\)"),
+        ("a: " + "[" * 200_000, "not valid YAML"),
     ],
-    ids=["no separator", "a bare list", "a leading tab"],
+    ids=["no separator", "a bare list", "a leading tab", "deep nesting"],
 )
 def test_file_in_which_an_order_could_be_missed_is_refused(tmp_path, text, cause):
     with pytest.raises(click.UsageError, match=cause):

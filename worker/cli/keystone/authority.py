@@ -18,6 +18,7 @@ from requests.adapters import HTTPAdapter
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
 from urllib3.util import create_urllib3_context
 
+from activities.clients import saved
 from worker.cli.errors import NotDone, complain
 
 MOST_BYTES = 128 * 1024 - len("cacert=\0")
@@ -39,6 +40,7 @@ def check(path: str) -> None:
     try:
         if Path(path).is_dir():
             return
+        saved.read(path)  # checks the size, because OpenSSL has no limit
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(path)
     except ssl.SSLError:
         raise NotDone(f"the cacert {path} has no certificate in PEM format, or a damaged one") from None
@@ -88,7 +90,7 @@ def _fits(pem: str) -> bool:
 def _certificates(path: str) -> str:
     if Path(path).is_dir():
         return ""
-    blocks = _PEM.findall(Path(path).read_bytes())
+    blocks = _PEM.findall(saved.read(path))
     return "".join(ssl.DER_cert_to_PEM_cert(ssl.PEM_cert_to_DER_cert(block.decode())) for block in blocks)
 
 

@@ -223,7 +223,7 @@ def _with_secret(auth: dict[str, str]) -> dict[str, str]:
             raise NotDone("the application credential needs its id, or its name and its user")
         return auth
     if not {"username", "user_id"} & auth.keys():
-        raise NotDone(f"the login names no user: {_NO_CLOUD}")
+        raise NotDone("the admin credential has no user: set auth.username in clouds.yaml, or OS_USERNAME")
     if "password" in auth:
         return auth
     if not sys.stdin.isatty():

@@ -7,18 +7,21 @@ quote a password, and reads an unquoted password such as `01234567` or `yes` as 
 from __future__ import annotations
 
 import json
-from pathlib import Path
+import re
 from typing import Any
 
 import yaml
 from openstack.config import OpenStackConfig
 
+from activities.clients import saved
 from worker.cli.errors import NotDone
 
 QUOTE = "put a value with special characters in single quotes"
 _TEXT_KEYS = ("password", "secret", "name", "_id", "-id", "domain")
 """The endings of the keys whose values are texts, whatever they look like."""
 _TAG = "tag:yaml.org,2002:"
+_SPECIAL_SPACE = re.compile("[\u00a0\u2000-\u200b\u202f\u3000]")
+"""Characters that look like a space, or like nothing, in text that was copied from a web page."""
 _GUESSED = tuple(_TAG + name for name in ("int", "float", "bool", "timestamp", "value"))
 
 
@@ -28,7 +31,9 @@ class Loader(OpenStackConfig):
     def _load_yaml_json_file(self, filelist: list[str]) -> tuple[str, dict[str, Any]] | tuple[None, None]:
         for path in filelist:
             try:
-                content = Path(path).read_bytes()
+                content = saved.read(path)
+            except saved.TooLarge as error:
+                raise NotDone(f"{path} cannot be read: {error.strerror}") from None
             except OSError:
                 continue  # as `openstack` does: the files in /etc/openstack are often for root alone
             return path, _parsed(path, content)
@@ -55,7 +60,17 @@ def _parsed(path: str, content: bytes) -> Any:
         fault = "it has a control character, or is not saved as UTF-8"
     except (ValueError, LookupError, AttributeError, RecursionError):
         fault = f"it is not valid YAML; {QUOTE}"
+    if line := _line_with_special_space(content):
+        fault = f"line {line} contains a no-break space or a similar character. Replace it with a normal space"
     raise NotDone(f"{path} cannot be read: {fault}")
+
+
+def _line_with_special_space(content: bytes) -> int | None:
+    """Returns the number of the first line with such a character before any quote or comment."""
+    for number, line in enumerate(saved.text(content, "replace").split("\n"), 1):
+        if _SPECIAL_SPACE.search(re.split("[#'\"]", line, maxsplit=1)[0]):
+            return number
+    return None
 
 
 class _AsWritten(yaml.SafeLoader):
@@ -64,8 +79,18 @@ class _AsWritten(yaml.SafeLoader):
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
         self.flatten_mapping(node)
         for key, value in node.value:
+            if _has_misplaced_space(key, value):
+                raise yaml.MarkedYAMLError(problem_mark=key.start_mark)
             if key.tag in _GUESSED:
                 key.tag = f"{_TAG}str"
             if value.tag in _GUESSED and str(key.value).endswith(_TEXT_KEYS):
                 value.tag = f"{_TAG}str"
         return super().construct_mapping(node, deep)
+
+
+def _has_misplaced_space(key: yaml.Node, value: yaml.Node) -> bool:
+    """True if a special space was meant as indentation or as a separator, which YAML reads as a part of the text."""
+    if isinstance(key, yaml.ScalarNode) and not key.style and _SPECIAL_SPACE.match(key.value):
+        return True
+    is_section = key.value in ("clouds", "auth")
+    return is_section and isinstance(value, yaml.ScalarNode) and bool(_SPECIAL_SPACE.search(value.value))

@@ -12,14 +12,20 @@ import re
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 import yaml
 
+from activities.clients import saved
 from worker.cli.arguments import SHORT_NAMES
 from worker.cli.errors import complain
 from workflows.api.kinds import Kind
+
+if TYPE_CHECKING:
+    _SafeLoader = yaml.SafeLoader
+else:
+    _SafeLoader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # several times faster
 
 _SUFFIXES = (".yaml", ".yml", ".json")
 _SEPARATOR = re.compile(r"^(?=---(?:\s|$))", re.MULTILINE)
@@ -92,16 +98,16 @@ def _title(path: str) -> str:
 
 def _contents(paths: Sequence[str], recursive: bool) -> Iterator[tuple[str, bytes]]:
     for given in paths:
-        if given == "-":
-            yield _title(given), sys.stdin.buffer.read()
-            continue
         files = [Path(given)]
         try:
+            if given == "-":
+                yield _title(given), saved.read_stream(sys.stdin.buffer, _title(given))
+                continue
             if files[0].is_dir():
                 below = files[0].glob("**/*" if recursive else "*")
                 files = sorted(path for path in below if path.suffix in _SUFFIXES and path.is_file())
             for file in files:
-                yield str(file), file.read_bytes()
+                yield str(file), saved.read(file)
         except OSError as error:
             raise click.UsageError(f"{error.filename} cannot be read: {error.strerror}.") from None
 
@@ -169,13 +175,21 @@ class _Joined(Exception):
         self.line = line
 
 
-class _Lenient(yaml.SafeLoader):
-    """Also reads what only kubectl's parser accepts: a repeated anchor, an unknown tag, `=`, and an invalid date."""
+class _Composer(yaml.composer.Composer):
+    """Accepts a repeated anchor, as kubectl does. It also replaces libyaml's composer, which deep nesting crashes."""
 
-    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+    def compose_node(self: Any, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
         if not self.check_event(yaml.AliasEvent):
-            self.anchors.pop(self.peek_event().anchor, None)  # type: ignore[no-untyped-call]
+            self.anchors.pop(self.peek_event().anchor, None)
         return super().compose_node(parent, index)
+
+
+class _Lenient(_Composer, _SafeLoader):
+    """Also reads what only kubectl's parser accepts: an unknown tag, `=`, and an invalid date."""
+
+    def __init__(self, text: str) -> None:
+        _SafeLoader.__init__(self, text)
+        _Composer.__init__(self)
 
     def construct_document(self, node: yaml.Node) -> Any:
         if isinstance(node, yaml.MappingNode):
