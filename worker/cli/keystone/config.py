@@ -226,7 +226,7 @@ def _with_secret(auth: dict[str, str]) -> dict[str, str]:
             raise NotDone("the application credential needs either an ID, or a name and a user")
         return auth
     if not {"username", "user_id"} & auth.keys():
-        raise NotDone(f"no username or user ID is set: {_NO_CLOUD}")
+        raise NotDone("the admin credential has no user: set auth.username in clouds.yaml, or OS_USERNAME")
     if "password" in auth:
         return auth
     if not sys.stdin.isatty():
