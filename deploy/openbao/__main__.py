@@ -65,8 +65,18 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
                 help="Kubernetes token with permission to create TokenReviews. Required with --kubernetes-ca.",
             )
         if name in ("setup-auth", "all", "setup-operator"):
-            step.add_argument("--operator-service-account", metavar="NAME", default="c5c3-operator")
-            step.add_argument("--operator-namespace", metavar="NAME", default="c5c3-system")
+            step.add_argument(
+                "--operator-service-account",
+                metavar="NAME",
+                default="c5c3-operator",
+                help="The worker's ServiceAccount. Default: %(default)s.",
+            )
+            step.add_argument(
+                "--operator-namespace",
+                metavar="NAME",
+                default="c5c3-system",
+                help="The namespace of that ServiceAccount. Default: %(default)s.",
+            )
         if name.endswith("-tenant"):
             step.add_argument("namespace", help="Namespace of the ControlPlane, or in which to create the store.")
             step.add_argument("--kubeconfig", required=True, metavar="FILE", help="Management cluster kubeconfig.")

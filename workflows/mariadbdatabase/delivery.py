@@ -36,8 +36,8 @@ LOGIN_KEYS = ("username", "password")
 KEYS = ("host", "port", "database", *LOGIN_KEYS)
 URL_KEY = "url"
 OPEN_CONNECTIONS = (
-    f"{MAY_STAY_OPEN}, because OpenBao or the MariaDB has refused to close them. The"
-    " worker's log has the cause. Ask the database's administrator to end them (SHOW PROCESSLIST, KILL)."
+    f"{MAY_STAY_OPEN}, because OpenBao or MariaDB denied the request to close them. The"
+    " worker's log has the cause. Ask the database administrator to close them (SHOW PROCESSLIST, KILL)."
 )
 _CLOSED_CONNECTIONS = "Their connections are closed."
 _OBJECTS_STAY = "Views, triggers, routines and events created by the revoked users are kept and continue to work."

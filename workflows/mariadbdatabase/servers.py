@@ -16,9 +16,9 @@ class Fault(Enum):
     """The reason why a server has not confirmed. Each value continues a sentence that names the servers."""
 
     NOT_SET_UP = f"where OpenBao has no connection until the platform team repeats {ONBOARDING}"
-    UNANSWERED = "where OpenBao's statements have failed or got no answer, so the logins may still work there"
+    UNANSWERED = "where OpenBao's statements failed or timed out, so the credentials may still work there"
     REFUSED = "where OpenBao's user may not close connections"
-    LAGS = "where the logins still work until the replication has caught up"
+    LAGS = "where the credentials still work until replication has caught up"
 
     @property
     def may_pass(self) -> bool:
@@ -36,5 +36,5 @@ def describe_unconfirmed(faults: Mapping[Server, Fault]) -> str:
         return ""
     return (
         f"{MAY_STAY_OPEN} {', and '.join(places)}. Once that is fixed, repeat `rotate --now` or `revoke` to close them."
-        " Until then, only the database's administrator can (SHOW PROCESSLIST, KILL)."
+        " Until then, only the database administrator can close them (SHOW PROCESSLIST, KILL)."
     )

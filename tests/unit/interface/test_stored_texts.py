@@ -117,3 +117,8 @@ def test_summary_of_every_activity_is_pinned():
 def test_summary_of_a_status_write_is_not_reworded():
     assert headline(Result()) == "Ready"
     assert headline(Result(note="x" * 200)) == "x" * 167 + "…"
+
+
+def test_description_by_which_install_recognizes_our_controlplane_crd_is_not_reworded():
+    description = "One OpenStack control plane. Orders name it, and its spec says which namespaces may order from it."
+    assert f" description: {description}\n" in (ROOT / "deploy/crds/upstream/controlplanes.yaml").read_text()

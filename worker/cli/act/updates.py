@@ -88,5 +88,5 @@ async def _no_answer(client: Client, task_queue: str, ref: OrderRef, seconds: fl
     last = pollers[0].last_access_time.ToDatetime(UTC)
     return (
         f"{fact}: {pollers[0].identity} last polled the task queue {task_queue} {age(last)} ago. If that worker is"
-        " still running, the reconciliation continues, and `c5c3-orders explain` shows the current step"
+        " still running, the reconciliation continues, and `c5c3-orders explain ORDER` shows the current step"
     )
