@@ -101,7 +101,7 @@ async def test_projects_are_added_renamed_and_removed_one_at_a_time(world: World
         return [(project["name"], project["domainName"], project["id"]) for project in listed]
 
     printed = await edit(world, "assign", "books --project books")
-    assert (printed.code, "give its --project-id" in printed.err) == (1, True)
+    assert (printed.code, "specify --project-id" in printed.err) == (1, True)
     assert (await edit(world, "assign", f"books --project Admin --project-id {first}")).code == 2
 
     await edit(world, "assign", f"books --project books --project-domain corp --project-id {first}")
@@ -111,7 +111,7 @@ async def test_projects_are_added_renamed_and_removed_one_at_a_time(world: World
     assert await allowed() == [("books", "Default", second), ("library", "corp", first)]
 
     printed = await edit(world, "assign", f"maps --project books --project-id {second}")
-    assert "books may use the project 'books' of domain 'Default' too" in printed.err
+    assert "the project 'books' in domain 'Default' is also assigned to books" in printed.err
     printed = await edit(world, "unassign", "books --project books -o json")
     assert (printed.json["changes"][0]["removedProjects"], "frozen" in printed.err) == ([second], True)
     assert await allowed() == [("library", "corp", first)]
@@ -132,7 +132,11 @@ async def test_assign_fails_with_a_hint_if_the_crd_prunes_a_field(
 
     monkeypatch.setattr(Cluster, "patch", pruning)
     printed = await edit(world, "assign", f"books {option}")
-    assert (printed.code, f"drops {field}. CobaltCore's" in printed.err) == (1, True)
+    assert (printed.code, f"CRD drops {field}." in printed.err, "CobaltCore's does not" in printed.err) == (
+        1,
+        True,
+        True,
+    )
 
 
 async def test_assign_keeps_a_concurrent_edit_of_the_plane(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -154,7 +158,7 @@ async def test_assign_beyond_the_maximum_of_namespaces_fails_and_names_the_limit
     await world.plane(namespaceAssignments=[{"namespace": f"team-{number}"} for number in range(MOST_NAMESPACES)])
     printed = await edit(world, "assign", "books")
     assert printed.code == 1
-    assert f"namespaceAssignments has at most {MOST_NAMESPACES} entries" in printed.err
+    assert f"namespaceAssignments to at most {MOST_NAMESPACES} entries" in printed.err
 
 
 @pytest.mark.parametrize(("kibibytes", "failures"), [(127, 0), (128, 1)])

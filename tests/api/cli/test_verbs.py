@@ -186,7 +186,7 @@ async def test_explain_suggests_a_remedy_for_an_order_whose_run_was_terminated(w
     ref = await world.order()
     client = await Client.connect(temporal.address(world.stack))
     await (await client.start_workflow(ref.kind, id=ref.workflow_id, task_queue=world.order_ns)).terminate()
-    assert "c5c3-orders pause" in (await cli(world, f"explain {ref.workflow_id}")).line("no open run")
+    assert "c5c3-orders pause" in (await cli(world, f"explain {ref.workflow_id}")).line("no running workflow")
 
 
 async def test_explain_shows_a_step_that_no_worker_has_started_as_queued(world: World) -> None:
@@ -197,7 +197,9 @@ async def test_explain_shows_a_step_that_no_worker_has_started_as_queued(world: 
         run = await client.start_workflow(ref.kind, id=ref.workflow_id, task_queue=world.order_ns)
         try:
             await until(run.describe, lambda found: bool(found.raw_description.pending_activities))
-            assert (await cli(world, f"explain {ref.workflow_id}")).line("admit is queued", "Tenants take turns")
+            assert (await cli(world, f"explain {ref.workflow_id}")).line(
+                "admit has been queued", "shared by all tenants"
+            )
         finally:
             await run.terminate()
 
@@ -258,6 +260,6 @@ async def test_broken_cluster_registrations_are_reported_and_other_clusters_are_
     assert (listed.code, f"{ref.key}@{TARGET}" in listed.out) == (1, True)
     assert sorted(line.partition(":")[0] for line in listed.err.splitlines()) == [*sorted(bad), "management"]
     assert all(doctor.line("fail", "targets", name) for name in bad)
-    assert doctor.line(f"{TARGET}'s registration has all")
+    assert doctor.line(f"the kubeconfig for {TARGET} has all")
     assert doctor.line("fail", "under another name")
     assert "s3cret" not in listed.err + doctor.out

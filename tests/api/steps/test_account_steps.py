@@ -68,7 +68,7 @@ async def test_account_that_becomes_the_planes_admin_keeps_its_children_and_repo
     assert await registered.moved(ref)
     await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ServiceAccountCollision")
-    assert "identity of its own" in await registered.message(ref, "AccountReady")
+    assert "Configure a separate user" in await registered.message(ref, "AccountReady")
     assert await registered.versions() == before
     assert (await registered.status(ref))["account"] == status["account"]
     # A look-up that fails counts as owned.
@@ -80,7 +80,7 @@ async def test_account_that_becomes_the_planes_admin_keeps_its_children_and_repo
 
     meddled.before = refuse
     registered.through(meddled)
-    assert "identity of its own" in (await registered.account(ref)).message
+    assert "Configure a separate user" in (await registered.account(ref)).message
 
 
 async def test_secret_store_that_is_being_deleted_counts_as_not_ready(registered: Registered) -> None:
@@ -92,7 +92,7 @@ async def test_secret_store_that_is_being_deleted_counts_as_not_ready(registered
     await registered.admin.delete(SECRET_STORE, ref.namespace, "openbao-tenant-store", meta["metadata"]["uid"])
     found = await registered.account(ref)
     assert found.reason == "SecretStoreNotReady"
-    assert "is being deleted. External Secrets holds it" in found.message
+    assert "is being deleted. External Secrets blocks the deletion" in found.message
     assert await registered.names("User", "Project", "Secret", "Role") == []
     let_go: Object = {"metadata": {"finalizers": []}}
     await registered.admin.patch(SECRET_STORE, ref.namespace, "openbao-tenant-store", let_go)

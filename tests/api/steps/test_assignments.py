@@ -22,7 +22,7 @@ async def test_role_that_the_plane_does_not_allow_is_refused(tenant: Tenant) -> 
     for allowed, shown in (((), "[]"), (("member",), '["member"]')):
         await tenant.allow(*allowed)
         with tenant.untouched():
-            await order.reads("RoleNotAllowed", 600, f"admits roles {shown}", '["service"]', *place)
+            await order.reads("RoleNotAllowed", 600, f"allows roles {shown}", 'Role "service" is not allowed', *place)
 
 
 @pytest.mark.row("R05", "AC03")
@@ -107,7 +107,7 @@ async def test_korc_without_role_assignments_is_reported_and_does_not_block_dele
     await given.pair(tenant)
     order = await tenant.order(ROLE)
     with tenant.refusing("GET roleassignments", unserved=True):
-        await order.reads("RoleAssignmentError", 10, "does not serve RoleAssignment", "Install a K-ORC")
+        await order.reads("RoleAssignmentError", 10, "has no RoleAssignment CRD", "Install a K-ORC")
         await order.delete()
         assert await order.tear_down() == Remains()
 

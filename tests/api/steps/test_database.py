@@ -757,7 +757,7 @@ async def test_role_that_openbao_stores_differently_than_written_is_an_error(
     monkeypatch.setattr(ordering.openbao, "answer", shortening)
     async with ordering.neighbours():
         await run(ordering.world.orders.admit, ref)
-        with pytest.raises(ApplicationError, match="otherwise than it was written"):
+        with pytest.raises(ApplicationError, match="differs from what was just written"):
             await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
 
 
@@ -858,7 +858,7 @@ async def test_missing_database_crd_blocks_deletion_only_if_the_plane_issues_cre
     await ordering.delete(ref)
     dynamic = {"infrastructure": {"database": {"credentialsMode": "Dynamic"}}}
     await ordering.admin.patch(CONTROL_PLANE, ordering.world.plane_ns, "cp", {"spec": dynamic})
-    with pytest.raises(ApplicationError, match="is its CRD there"):
+    with pytest.raises(ApplicationError, match="is its CRD installed"):
         await ordering.world.torn_down(ref)
     inputs = await ordering.inputs(ref)
     with pytest.raises(NotServed):
@@ -895,7 +895,10 @@ async def test_role_left_in_openbao_is_logged_only_once_during_a_long_teardown(
     while await ordering.find(ref) is not None:
         await ordering.world.torn_down(ref)
     role = manifests.role_name(ref, ordering.world.plane_ns)
-    text = f'the OpenBao client certificate is gone; leaving database role "{role}" to its TTLs'
+    text = (
+        f'the OpenBao client certificate is missing; leaving database role "{role}" in place,'
+        " so its users stay valid until their leases expire"
+    )
     assert [record.message for record in caplog.records].count(text) == 1
     assert ordering.openbao.roles.keys() == {role}
 

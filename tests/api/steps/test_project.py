@@ -621,7 +621,7 @@ async def test_field_that_a_policy_keeps_reverting_is_reported_after_three_write
         with pytest.raises(ApplicationError) as caught:
             await provision(world, ref)
         assert caught.value.non_retryable
-        assert f"Project {world.plane_ns}/{name} does not stay as it is written" in str(caught.value)
+        assert f"Project {world.plane_ns}/{name} keeps being modified" in str(caught.value)
         assert "spec.cloudCredentialsRef.cloudName was changed back 3 times" in str(caught.value)
         assert len(writes(await audit.asked(world.plane_ns))) == 3
 

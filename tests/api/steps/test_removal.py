@@ -234,7 +234,7 @@ async def test_child_that_korc_starts_creating_between_read_and_delete_is_not_de
     inputs = await world.removal(ref)
     removal = await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, inputs)
     assert await policy(world, ref) == (None, False)
-    assert "being created at this moment" in removal.left[0]
+    assert "still being created" in removal.left[0]
     assert (await world.steps.check_removal(inputs)).left == removal.left
     await world.korc.projects.available(world.project_of(ref))
     await remove(world, ref)

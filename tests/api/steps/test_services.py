@@ -220,7 +220,7 @@ async def test_adopt_does_not_take_over_resources_of_another_order_that_has_no_c
         await registered.world.reconcile(second)
         while await registered.reasons(second) != ("ServiceCollision", "ServiceAccountCollision"):
             await registered.world.reconcile(second)
-    assert "which is not this order's" in await registered.message(second, "AccountReady")
+    assert "which is not owned by this order" in await registered.message(second, "AccountReady")
 
 
 # -- cost -------------------------------------------------------------------------------------------------------

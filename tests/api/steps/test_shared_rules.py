@@ -257,7 +257,7 @@ async def test_deletion_waits_for_the_orders_that_refer_to_the_deleted_order(ten
         with tenant.untouched():
             (verdict,) = (await order.tear_down()).held
         assert (verdict.type, verdict.reason, verdict.requeue_after) == (order.kind.condition_types[0], reason, 60)
-        advice = "They are being deleted already" if name == "grant" else "Delete them first"
+        advice = "They are already being deleted" if name == "grant" else "Delete them first"
         assert f": '{name}'. {advice}" in verdict.message
 
     await next_second()

@@ -90,7 +90,7 @@ async def test_exactly_one_of_three_orders_gets_a_contested_user_name(tenant: Te
 @pytest.mark.parametrize("status", ["kept", "stale", "lost"])
 async def test_a_due_schedule_rotates_once(tenant: Tenant, due: Order, status: str) -> None:
     began = ago(seconds=1)
-    await due.reads("UserProvisioned", 10, "has reached OpenBao again")
+    await due.reads("UserProvisioned", 10, "has pushed to OpenBao again")
     for _ in ("OpenBao has answered", "Keystone has answered"):
         await tenant.respond(USER)
         assert await due.reconcile(report=status == "kept") == (WAITING, WAITING)

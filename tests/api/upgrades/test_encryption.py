@@ -91,7 +91,7 @@ async def task_failures(rollout: Rollout, *refs: OrderRef) -> int:
 
 
 PROJECT, WORDS = "undertaking", "but got 403: the quota of that domain is used up"
-PLAIN = (PROJECT, WORDS, "json/plain", "read order and plane", "KeystoneProject orders-", "ProjectFailed")
+PLAIN = (PROJECT, WORDS, "json/plain", "read order and ControlPlane", "KeystoneProject orders-", "ProjectFailed")
 
 
 async def troubled(rollout: Rollout, name: str) -> OrderRef:
@@ -140,11 +140,11 @@ async def test_encryption_can_be_enabled_rotated_and_disabled_under_running_orde
     assert WORDS in (await run(world.stack, *words, **where)).out, "the status is not encrypted"
     without_cluster = {**where, "KUBECONFIG": str(keys / "no-kubeconfig")}
     said = await run(world.stack, *words, **without_cluster)
-    assert (said.code, "Temporal's answer is encrypted" in said.err) == (1, True), said
+    assert (said.code, "Temporal's response is encrypted" in said.err) == (1, True), said
     assert WORDS in (await run(world.stack, *words, **{**without_cluster, **on})).out
     said = await run(world.stack, "explain", *words[1:], **where)
     assert reasons.FAILED in said.out, "what the clusters say is shown all the same"
-    assert "Temporal's answer is encrypted" in said.out + said.err
+    assert "Temporal's response is encrypted" in said.out + said.err
     await all_come_out(rollout, orders)
 
     (keys / "key-2").write_bytes(os.urandom(32))
@@ -184,7 +184,9 @@ async def test_missing_key_stalls_its_orders_without_destroying_them(rollout: Ro
     await world.delete(dying)
     for ref in (kept, lost):
         await rollout.client.get_workflow_handle(ref.workflow_id).signal(CHANGED)
-    await second.logs(f"a payload is encrypted with key 'key-1', and {keys} has no file of that name: put it back")
+    await second.logs(
+        f"a payload is encrypted with key 'key-1', but {keys} has no file with that name: restore the key file"
+    )
 
     async def all_held() -> bool:
         return await task_failures(rollout, kept) + await task_failures(rollout, lost) >= 2

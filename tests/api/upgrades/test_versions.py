@@ -21,7 +21,7 @@ async def test_worker_version_gets_no_order_until_it_is_current_and_then_gets_al
     world = rollout.world
     await world.plane()
     first = await rollout.worker("1")
-    await first.logs("gets no orders, because workers without a version are current")
+    await first.logs("receives no orders, because unversioned workers are current")
     early = await world.order("early")
     await asyncio.sleep(3)
     assert await world.conditions(early) == {}
@@ -31,7 +31,7 @@ async def test_worker_version_gets_no_order_until_it_is_current_and_then_gets_al
     orders = await in_every_state(rollout)
 
     second = await rollout.worker("2", "guarded")
-    await second.logs("gets no orders, because version 1 is current")
+    await second.logs("receives no orders, because version 1 is current")
     await touched(rollout, early)
     assert set(await rollout.served_by(early)) == {"1"}
     await one_is_in_a_step(rollout, orders)
@@ -71,9 +71,9 @@ async def test_ramping_splits_orders_between_versions_and_killing_the_old_one_lo
     await rollout.make_current(first)
     old = await in_every_state(rollout)
     second = await rollout.worker("2", "guarded")
-    await second.logs("gets no orders")
+    await second.logs("receives no orders")
     await rollout.ramp("2", 50)
-    await second.logs("is ramping: it gets 50 % of the orders", 60)
+    await second.logs("is ramping: it receives 50% of the orders", 60)
     async with world.korc.playing():
         new = [await world.order(f"new-{number}") for number in range(12)]
         await rollout.becomes_ready(*old.living, *new)

@@ -62,7 +62,7 @@ async def test_watcher_exits_on_a_missing_permission_or_a_rejected_token(
     (tmp_path / "nobody").write_text(yaml.safe_dump(config))
     one = program(**settings(api_stack, temporal_env) | {"C5C3_KUBECONFIG": str(tmp_path / "nobody")})
     assert await one.ended() == 1
-    assert "does not know us (401)" in one.said()[-1]
+    assert "rejected the watcher's credentials (401)" in one.said()[-1]
 
 
 async def test_killed_watcher_misses_no_order_and_two_replicas_start_each_order_once(

@@ -90,7 +90,7 @@ async def test_worker_refuses_to_start_while_cobaltcore_renews_its_lease(api_sta
         async with cluster_of(operator) as cluster:
             await check_cluster(cluster, WorkerSettings(serve_beside_reference=True), REGISTRY)
     assert said.startswith(
-        "CobaltCore is running: c5c3-operator-0_1 renews the Lease c5c3-system/c5c3.openstack.c5c3.io"
+        "CobaltCore is running: c5c3-operator-0_1 is renewing the Lease c5c3-system/c5c3.openstack.c5c3.io"
     )
     assert "C5C3_SERVE_BESIDE_REFERENCE=true" in said
 
@@ -103,7 +103,7 @@ async def test_cobaltcores_lease_is_searched_in_its_configured_namespace_and_not
         said = await refusal(operator, WorkerSettings(operator_namespace="elsewhere"))
         async with cluster_of(operator) as cluster:
             await check_cluster(cluster, WorkerSettings(reference_namespace="elsewhere"), REGISTRY)
-    assert f"renews the Lease {NAMESPACE}/{REFERENCE_LEASE}" in said
+    assert f"is renewing the Lease {NAMESPACE}/{REFERENCE_LEASE}" in said
 
 
 async def test_worker_starts_if_cobaltcores_lease_exists_but_is_no_longer_renewed(
@@ -128,16 +128,16 @@ async def test_missing_crds_are_named_with_a_remedy(api_stack: Stack) -> None:
     """The target cluster serves the order kinds that live there and nothing of the plane's."""
     said = await refusal(kube.kubeconfig(api_stack, "target"))
     assert said.startswith(
-        "the management cluster does not serve KeystoneService (c5c3.io/v1alpha1), CredentialRotation"
+        "the management cluster has no CRD for KeystoneService (c5c3.io/v1alpha1), CredentialRotation"
         " (c5c3.io/v1alpha1), ControlPlane (c5c3.io/v1alpha1), Project (openstack."
     )
-    assert "install the CustomResourceDefinitions" in said
+    assert "install the order CRDs" in said
 
 
 async def test_missing_permission_is_named_with_a_remedy(api_stack: Stack, tmp_path: Path) -> None:
     pki.client_kubeconfig(api_stack, "management", "nobody", tmp_path / "nobody")
     said = await refusal(tmp_path / "nobody")
-    assert said.startswith("no permission to read leases.coordination.k8s.io: bind the roles of deploy/rbac")
+    assert said.startswith("no permission to read leases.coordination.k8s.io: bind the roles in deploy/rbac")
 
 
 async def test_rejected_login_names_the_kubeconfig(api_stack: Stack, tmp_path: Path) -> None:
@@ -146,7 +146,7 @@ async def test_rejected_login_names_the_kubeconfig(api_stack: Stack, tmp_path: P
     broken = tmp_path / "broken"
     broken.write_text(config.replace(token, "no-such-token"))
     said = await refusal(broken)
-    assert said == f"the management cluster rejects the login (401): check the kubeconfig {broken}"
+    assert said == f"the management cluster rejected the worker's credentials (401): check the kubeconfig {broken}"
 
 
 async def test_unreachable_cluster_names_the_kubeconfig(api_stack: Stack, tmp_path: Path) -> None:

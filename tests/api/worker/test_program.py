@@ -74,7 +74,7 @@ async def test_worker_exits_after_the_grace_period_if_a_step_does_not_end(
     await order(temporal_env, program)
     program.signal(signal.SIGTERM)
     assert await program.ended() == 1
-    assert program.messages()[-1] == "steps did not end within 2 s: leaving without them, Temporal starts them again"
+    assert program.messages()[-1] == "steps did not finish within 2 s: exiting anyway, Temporal will retry them"
 
 
 async def test_worker_waits_for_temporal_and_reports_the_wait(program: Program) -> None:
@@ -97,8 +97,8 @@ async def test_idle_worker_becomes_ready_and_stops_on_sigterm(program: Program) 
 
 REFUSALS = [
     ({"C5C3_TEMPORAL_NAMESPACE": "nowhere-else"}, "has no namespace 'nowhere-else'"),
-    ({"C5C3_LOG_LEVEL": "loud"}, "C5C3_LOG_LEVEL 'loud' cannot be used"),
-    ({"C5C3_KUBECONFIG": ""}, "no kubeconfig given: set C5C3_KUBECONFIG to one"),
+    ({"C5C3_LOG_LEVEL": "loud"}, "C5C3_LOG_LEVEL 'loud' is invalid"),
+    ({"C5C3_KUBECONFIG": ""}, "no kubeconfig given: set C5C3_KUBECONFIG to a kubeconfig file"),
     ({"C5C3_KUBECONFIG": __file__}, "test_program.py cannot be read: "),
     ({"C5C3_HTTP_ADDRESS": "192.0.2.1:80"}, "cannot listen on 192.0.2.1:80"),
 ]

@@ -62,7 +62,7 @@ create:
   - {case: a role twice, set: {spec.roles: [reader, reader]}, refused: Duplicate value, field: "spec.roles[1]"}
   - {case: a role of 65 bytes, set: {spec.roles: [!times [65, a]]}, refused: Too long, field: "spec.roles[0]"}
   - {case: an empty list of rules, set: {spec.accessRules: []}, refused: at least 1 items, field: spec.accessRules}
-  - {case: a rule twice in other letters, set: {spec.accessRules: [*rule, {<<: *rule, path: "/v2.1/Servers/**"}]}, refused: accessRules has a rule twice, field: spec.accessRules}
+  - {case: a rule twice in other letters, set: {spec.accessRules: [*rule, {<<: *rule, path: "/v2.1/Servers/**"}]}, refused: accessRules contains a duplicate rule, field: spec.accessRules}
   - {case: a rule without a path, set: {spec.accessRules: [{service: compute, method: GET}]}, refused: Required value, field: "spec.accessRules[0].path"}
   - {case: an empty role, set: {spec.roles: [""]}, refused: at least 1 chars, field: "spec.roles[0]"}
   - {case: a rule without a service, set: {spec.accessRules: [{method: GET, path: /}]}, refused: Required value, field: "spec.accessRules[0].service"}

@@ -25,7 +25,9 @@ async def test_the_run_of_a_lockout_is_not_reported_as_a_run_without_an_order(te
 
     checks = await runs_of(client, queue, Listed(orders=[], unread=[]))
 
-    assert [check.text for check in checks] == [f"the run {orphan.workflow_id} is open, and its order is not there"]
+    assert [check.text for check in checks] == [
+        f"workflow {orphan.workflow_id} is running, but its order does not exist"
+    ]
     await lockout.terminate()
     await client.get_workflow_handle(orphan.workflow_id).terminate()
 

@@ -150,7 +150,7 @@ async def test_overlong_workflow_id_is_refused_without_calling_temporal(
     signaller = TemporalSignaller(temporal_env.client, QUEUE)
     ref = fresh().model_copy(update={"name": "x" * 250})
     for plane in (PLANE, None):
-        with pytest.raises(NotAccepted, match="order under a shorter name") as caught:
+        with pytest.raises(NotAccepted, match="recreate it with a shorter name") as caught:
             await signaller.send_signal(ref, plane)
         assert not caught.value.affects_all
     with pytest.raises(RPCError):

@@ -23,7 +23,7 @@ async def test_only_runs_of_our_orders_move_to_the_new_task_queue(temporal_env: 
         await old.send_signal(each, ("openstack", "cp"))
     await until(new.stranded_runs, lambda found: {ours, foreign} <= set(found))
     (check,) = await stranded(client, "new-queue")
-    assert "on another task queue than new-queue" in check.text
+    assert "on a task queue other than new-queue" in check.text
 
     describe = client.get_workflow_handle(ours.workflow_id).describe
     async with serving() as (server, cluster):

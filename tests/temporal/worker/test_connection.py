@@ -55,12 +55,15 @@ async def test_server_certificate_is_verified_against_a_private_ca_and_the_serve
         found = await connect(settings(front, ca), identity="test")
         assert (await found.count_workflows()).count >= 0
         assert await refusal(settings(front, other)) == (
-            f"the certificate of Temporal at {front.address} is not accepted (UnknownIssuer): set"
-            " C5C3_TEMPORAL_TLS_CA to the PEM file of its authority"
+            f"the certificate of Temporal at {front.address} failed verification (UnknownIssuer): set"
+            " C5C3_TEMPORAL_TLS_CA to its CA's PEM file"
         )
     elsewhere = replace(front, serving=authority.issue(ca, tmp_path, "elsewhere", ("temporal.example.org",)))
     async with elsewhere.up():
-        assert "is for another name: set C5C3_TEMPORAL_ADDRESS" in await refusal(settings(elsewhere, ca))
+        assert (
+            "does not match the host name: use a name from the certificate in C5C3_TEMPORAL_ADDRESS"
+            in await refusal(settings(elsewhere, ca))
+        )
         await connect(settings(elsewhere, ca, temporal_tls_server_name="temporal.example.org"), identity="test")
 
 
@@ -70,14 +73,14 @@ async def test_expired_server_certificate_is_reported_with_a_remedy(
     monkeypatch.setattr(authority, "_YEAR", timedelta(minutes=-1))
     async with replace(front, serving=authority.issue(ca, tmp_path, "expired", LOCAL_NAMES)).up() as expired:
         said = await refusal(settings(expired, ca))
-    assert said == f"the certificate of Temporal at {front.address} has expired: renew it there"
+    assert said == f"the certificate of Temporal at {front.address} has expired: renew it on the server"
 
 
 async def test_tls_to_a_plaintext_server_is_reported_with_a_remedy(
     temporal_env: WorkflowEnvironment, front: Front, ca: Pair
 ) -> None:
     wanted = settings(front, ca).model_copy(update={"temporal_address": front.target})
-    assert (await refusal(wanted)).startswith(f"Temporal at {front.target} does not speak TLS: unset C5C3_TEMPORAL_TLS")
+    assert (await refusal(wanted)).startswith(f"Temporal at {front.target} does not use TLS: unset C5C3_TEMPORAL_TLS")
 
 
 async def test_plaintext_to_a_tls_server_logs_a_hint_to_enable_tls(
@@ -86,7 +89,7 @@ async def test_plaintext_to_a_tls_server_logs_a_hint_to_enable_tls(
     """This looks like a server that is still starting, so the client waits and logs a hint."""
     async with front.up():
         hint = await first_hint(ConnectionSettings(temporal_address=front.address), caplog)
-    assert "(if it speaks TLS, set C5C3_TEMPORAL_TLS=true)" in hint
+    assert "(if it uses TLS, set C5C3_TEMPORAL_TLS=true)" in hint
 
 
 async def test_client_certificate_is_accepted_and_its_absence_logs_a_hint(
@@ -98,7 +101,7 @@ async def test_client_certificate_is_accepted_and_its_absence_logs_a_hint(
         found = await connect(settings(front, ca, **pair(client)), identity="test")
         assert (await found.count_workflows()).count >= 0
         hint = await first_hint(settings(front, ca), caplog)
-    assert "(if it asks for a client certificate, check C5C3_TEMPORAL_TLS_CERT)" in hint
+    assert "(if it requires a client certificate, check C5C3_TEMPORAL_TLS_CERT)" in hint
 
 
 async def test_missing_wrong_or_expired_client_certificate_is_reported_with_a_remedy(
@@ -116,7 +119,7 @@ async def test_missing_wrong_or_expired_client_certificate_is_reported_with_a_re
         ):
             wanted = settings(front, ca, **shown).model_copy(update={"temporal_address": address})
             said = await refusal(wanted)
-            assert said.startswith(f"Temporal at {address} does not accept our client certificate ({alert}")
+            assert said.startswith(f"Temporal at {address} rejected the client certificate ({alert}")
             assert said.endswith("set C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY to a pair that it accepts")
 
 
@@ -141,16 +144,20 @@ async def test_unusable_credential_files_are_reported_before_connecting(
     """Reported before connecting. No proxy is running."""
     mixed = {"temporal_tls_cert": client.certificate, "temporal_tls_key": other.key}
     assert (await refusal(settings(front, ca, **mixed))).endswith(
-        "certificate and its key: they are PEM files of one pair"
+        "are not a valid key pair: use PEM files with a certificate and its private key"
     )
     empty = ca.certificate.with_name("api-key")
     empty.write_text("\n")
-    assert (await refusal(settings(front, ca, temporal_api_key_file=empty))).endswith("is empty: put the API key there")
+    assert (await refusal(settings(front, ca, temporal_api_key_file=empty))).endswith(
+        "is empty: it must contain the API key"
+    )
     ca.certificate.write_text("no certificate")
-    assert (await refusal(settings(front, ca))).endswith("holds no certificate: it is a PEM file with one")
+    assert (await refusal(settings(front, ca))).endswith(
+        "contains no certificate: use a PEM file with the CA certificate"
+    )
     wanted = settings(front, ca)
     ca.certificate.unlink()
-    assert (await refusal(wanted)).endswith("(No such file or directory): mount the Secret with it")
+    assert (await refusal(wanted)).endswith("(No such file or directory): mount the Secret that contains it")
 
 
 async def test_api_key_is_sent_and_a_wrong_key_is_reported(

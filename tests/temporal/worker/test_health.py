@@ -73,7 +73,7 @@ async def test_worker_that_polls_no_activity_tasks_is_not_ready(temporal_env: Wo
             while "activity tasks" not in (why := await proof.why_not_ready()):
                 proof._until = 0.0
                 await asyncio.sleep(0.1)
-    assert why == "Temporal has not seen this worker poll for activity tasks on half lately"
+    assert why == "Temporal has not seen this worker poll for activity tasks on half recently"
 
 
 async def test_worker_without_recent_polls_is_not_ready(
@@ -82,7 +82,7 @@ async def test_worker_without_recent_polls_is_not_ready(
     async with polling(temporal_env) as (client, worker):
         await becomes(health.Polling(worker, client.identity), ready=True)
         monkeypatch.setattr(health, "RECENT", -health.RECENT)
-        assert "lately" in await health.Polling(worker, client.identity).why_not_ready()
+        assert "recently" in await health.Polling(worker, client.identity).why_not_ready()
 
 
 async def test_worker_is_not_ready_after_the_server_stops(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -97,7 +97,7 @@ async def test_worker_is_not_ready_after_the_server_stops(monkeypatch: pytest.Mo
         proof = health.Polling(worker, client.identity)
         await becomes(proof, ready=True)
     proof._until = 0.0
-    assert (await proof.why_not_ready()).startswith("Temporal does not list its pollers")
+    assert (await proof.why_not_ready()).startswith("cannot list the task queue's pollers in Temporal")
     running.cancel()
     await asyncio.wait([running])
 
@@ -134,7 +134,7 @@ async def test_call_that_ignores_its_timeout_does_not_block_the_probe(temporal_e
     async with polling(temporal_env) as (client, worker):
         await until(lambda: worker.is_running)
         monkeypatch.setattr(client.workflow_service, "describe_task_queue", lambda *_, **__: asyncio.Future())
-        assert "no answer within" in await health.Polling(worker, client.identity).why_not_ready()
+        assert "no response within" in await health.Polling(worker, client.identity).why_not_ready()
 
 
 async def test_readiness_result_is_cached_briefly(temporal_env: WorkflowEnvironment) -> None:

@@ -97,7 +97,9 @@ async def test_api_server_is_reached_through_the_proxy(proxy: Proxy, tmp_path: P
     with serving(tmp_path, "api.test") as server:
         server.answer("GET /version", 200, {"gitVersion": "v1"})
         content = config(server, {"server": "https://api.test:6443"})
-        with pytest.raises(ClusterError, match=f"through the proxy http://{proxy.address}: the proxy answered 502"):
+        with pytest.raises(
+            ClusterError, match=f"through the proxy http://{proxy.address}: the proxy returned HTTP 502"
+        ):
             await logs_in(server, await target(content))
         proxy.to = server.port
         await logs_in(server, await target(content))
@@ -108,7 +110,7 @@ async def test_api_server_is_reached_through_the_proxy(proxy: Proxy, tmp_path: P
 
 async def test_temporal_is_reached_through_the_proxy(temporal_env: WorkflowEnvironment, proxy: Proxy) -> None:
     settings = ConnectionSettings(temporal_address="temporal.test:7233")
-    with pytest.raises(TemporalUnusable, match=rf"through the proxy {proxy.address} .*\(the proxy answered 502\)"):
+    with pytest.raises(TemporalUnusable, match=rf"through the proxy {proxy.address} .*\(the proxy returned 502\)"):
         await connect(settings, identity="test", wait=False)
     proxy.to = int(temporal_env.client.service_client.config.target_host.rpartition(":")[2])
     await connect(settings, identity="test", wait=False)

@@ -225,7 +225,7 @@ def test_unresponsive_collector_blocks_neither_spans_nor_shutdown(caplog, monkey
             pass
         provider.shutdown()
     (lost,) = caplog.records
-    assert "takes no traces" in lost.getMessage()
+    assert "is not accepting traces" in lost.getMessage()
     assert lost.thread != threading.get_ident()
 
 
@@ -248,9 +248,11 @@ def test_collector_outage_is_logged_once_at_its_start_and_once_at_its_end(caplog
     provider.shutdown()
     lost, back = caplog.records
     url = f"http://127.0.0.1:{port}/v1/traces"
-    assert lost.getMessage().startswith(f"the collector at {url} takes no traces, they are lost until it does: ")
+    assert lost.getMessage().startswith(
+        f"the collector at {url} is not accepting traces; dropping spans until it recovers: "
+    )
     assert "refused" in lost.getMessage()
-    assert back.getMessage() == f"the collector at {url} takes traces again; 3 spans were lost"
+    assert back.getMessage() == f"the collector at {url} is accepting traces again; 3 spans were lost"
     assert (lost.levelname, back.levelname) == ("WARNING", "WARNING")
 
 

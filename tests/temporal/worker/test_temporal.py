@@ -62,7 +62,7 @@ async def test_failed_connection_is_reported_with_a_readable_cause() -> None:
         settings = ConnectionSettings(temporal_address=f"127.0.0.1:{listener.getsockname()[1]}")
         with pytest.raises(TemporalUnusable) as error:
             await connect(settings, identity="test", wait=False)
-        return str(error.value).rpartition(" (")[2].removesuffix("): is that its address?")
+        return str(error.value).rpartition(" (")[2].removesuffix("): check the address")
 
     async def web_page(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readline()

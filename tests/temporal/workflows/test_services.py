@@ -444,7 +444,7 @@ async def test_rotate_is_refused_with_the_reason(serve: Serve) -> None:
         world.declare("catalog", "account")
         world.account = HELD
         await flow.resync_now()
-        assert "no user yet" in await refused(flow)
+        assert "no user or credential yet" in await refused(flow)
         world.generation, world.account = 1, provisioned("A user is there.")
         world.touch(annotations={PAUSED: "true"})
         await flow.resync_now()

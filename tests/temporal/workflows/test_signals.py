@@ -165,7 +165,7 @@ async def test_history_of_a_ready_order_keeps_its_provisioning_steps(serve: Serv
         (events,) = await flow.runs()
         scheduled = [each for each in events if each.HasField("activity_task_scheduled_event_attributes")]
         labels = [json.loads(each.user_metadata.summary.data) for each in scheduled]
-        assert labels[-3:] == ["read order and plane", "for ProjectReady", "Ready"]
+        assert labels[-3:] == ["read order and ControlPlane", "for ProjectReady", "Ready"]
 
 
 @pytest.mark.row("T16")

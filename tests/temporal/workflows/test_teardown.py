@@ -51,13 +51,13 @@ async def test_teardown_runs_under_the_same_id_and_ends_by_releasing_the_finaliz
         await flow.send_signal()
         look = await flow.settled()
         assert await type_of(flow) == "KeystoneProjectTeardown"
-        assert look.last_failure.message == f"{LEFT} (next look in 10 s)"
+        assert look.last_failure.message == f"{LEFT} (next check in 10 s)"
         assert world.condition("Ready")["message"] == f"Deletion waits for {LEFT}"
         assert world.condition("ProjectReady")["status"] == "True", "what no step says is kept"
         attributes = (await flow.handle.describe()).typed_search_attributes
         assert (attributes.get(search.READY), attributes.get(search.REASON)) == ("False", "Deleting")
         assert attributes.get(search.NAMESPACE) == "team-a"
-        assert f"- waits for {LEFT}" in await flow.details()
+        assert f"- waiting for {LEFT}" in await flow.details()
         events = len(await flow.events())
         await flow.pass_time(minutes=1)
         assert len(await flow.events()) == events, "waiting for a deletion costs no history either"
@@ -91,7 +91,7 @@ async def test_order_that_vanished_while_its_finalizer_was_added_is_still_torn_d
         await until(lambda: bool(seen))
         look = await flow.settled()
         assert await type_of(flow) == "KeystoneProjectTeardown"
-        assert look.last_failure.message == f"{LEFT} (next look in 10 s)"
+        assert look.last_failure.message == f"{LEFT} (next check in 10 s)"
         await flow.pass_time(seconds=15)
         await flow.ended()
         assert [(inputs.gone, inputs.order.uid) for inputs in seen] == [(True, "uid-1")] * 2

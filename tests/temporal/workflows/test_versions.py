@@ -118,11 +118,13 @@ async def test_waiting_order_moves_to_the_current_version_and_uses_its_code_afte
         assert (level, "is current" in words) == (logging.INFO, True)
         async with rollout.version("2", GUARDED):
             await rollout.ramp("2", 0)
-            assert "is ramping: it gets 0 % of the orders" in (await rollout.routing("2"))[1]
+            assert "is ramping: it receives 0% of the orders" in (await rollout.routing("2"))[1]
             await flow.resync_now()
             assert set(await rollout.builds()) == {"1"}
             await rollout.make_current("2")
-            assert (await rollout.routing("1", served=True))[1].endswith("gets no more orders: version 2 is current")
+            assert (await rollout.routing("1", served=True))[1].endswith(
+                "no longer receives orders: version 2 is current"
+            )
             level, words = await rollout.routing("1")
             assert level == logging.WARNING
             assert f"set-current-version --address {rollout.env.client.service_client.config.target_host}" in words

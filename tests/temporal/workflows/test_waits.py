@@ -42,9 +42,9 @@ async def test_hour_of_waiting_adds_no_history_and_shows_the_cause(serve: Serve)
         assert 11 <= look.attempt <= 13
         told = look.last_failure.message
         assert told.startswith(
-            "NamespaceNotAssigned: No entry of spec.namespaceAssignments on ControlPlane openstack/cp"
+            "NamespaceNotAssigned: ControlPlane openstack/cp has no entry in spec.namespaceAssignments"
         )
-        assert told.endswith("(next look in 600 s)")
+        assert told.endswith("(next check in 600 s)")
         next_look = look.next_attempt_schedule_time.ToDatetime() - look.last_attempt_complete_time.ToDatetime()
         assert 595 < next_look.total_seconds() < 605
         assert (await flow.describe()).next_look_seconds == 180
@@ -57,7 +57,7 @@ async def test_wait_ends_when_a_poll_finds_a_change(serve: Serve) -> None:
     async with serve(world) as flow:
         await flow.send_signal()
         look = await flow.settled()
-        assert look.last_failure.message == "WaitingForProject: K-ORC: creating (next look in 10 s)"
+        assert look.last_failure.message == "WaitingForProject: K-ORC: creating (next check in 10 s)"
         await flow.pass_time(minutes=2)
         assert 6 <= world.looks <= 9
         assert world.count("admit") == 1
