@@ -65,8 +65,8 @@ class EitherMode:
 
     def test_doctor_in_the_pod_checks_temporal_and_keystone(self, cluster):
         texts = cluster.doctor(f"{self.in_pod} c5c3-orders doctor")
-        assert "the search attributes are there" in texts
-        assert f"{PLANE}: the admin's application credential is unrestricted" in texts
+        assert "the search attributes are registered" in texts
+        assert f"{PLANE}: the admin application credential is unrestricted" in texts
 
     def test_doctor_outside_passes_and_prints_the_command_for_the_pod(self, cluster):
         assert any(text.endswith(f"{self.in_pod} c5c3-orders doctor") for text in cluster.doctor("c5c3-orders doctor"))

@@ -215,7 +215,7 @@ async def test_a_worker_is_not_ready_until_it_has_the_new_ca(servers: Stack, tmp
         client = await Client.connect(temporal.address(servers))
         order = OrderRef(kind=KEYSTONE_PROJECT.kind, cluster="", namespace="team-a", name=secrets.token_hex(4))
         run = await client.start_workflow(order.kind, id=order.workflow_id, task_queue=WorkerSettings().task_queue)
-        await until(worker.readyz, lambda answer: "its certificate is not accepted" in answer[1], 30)
+        await until(worker.readyz, lambda answer: "certificate verification failed" in answer[1], 30)
         await run.terminate()
         (tmp_path / "config").write_text(content(servers, {"token": token}))
         await worker.wait_for_readyz(200, "ready")
@@ -239,7 +239,7 @@ async def test_run_prompts_for_the_login_once_and_survives_a_ca_rotation(servers
         terminal.type("1234")
         await terminal.shows("serving orders")
         await rotate_authority_while_serving(servers, forwarder)
-        await terminal.shows("its certificate is not accepted")
+        await terminal.shows("certificate verification failed")
         (tmp_path / "config").write_text(content(servers, plugin.user(), server=server))
         order = {
             "apiVersion": "c5c3.io/v1alpha1",

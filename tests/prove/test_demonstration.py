@@ -71,11 +71,11 @@ async def play(name, script):
 
 async def test_demonstration_passes_after_own_orders_deletions_and_edits(name):
     first = await demonstrate(name)
-    assert first.index("A team's login") < first.index("A service")
+    assert first.index("A team's access") < first.index("A service")
     await play(name, OWN_ORDERS + DELETIONS)
     await demonstrate(name)
     await play(name, EDITS)
-    assert "The samples in team-ext stay" in await demonstrate(name, "--once")
+    assert "Keeping the samples in team-ext," in await demonstrate(name, "--once")
 
     await stack.up(name, ("management",))
     left = await play(name, "kubectl get kssvc,mariadbdatabase,ksappcred -A -o jsonpath='{.items[*].metadata.name}'")
@@ -86,4 +86,4 @@ async def test_demonstration_waits_for_a_deleted_namespace_with_a_paused_sample(
     await demonstrate(name)
     await play(name, "c5c3-orders pause kssvc/reports -n team-b; kubectl delete namespace team-b --wait=false")
     await stack.down(name)
-    assert "Waiting until the deleted namespace team-b is gone" in await demonstrate(name, "--once")
+    assert "Waiting for namespace team-b to finish terminating" in await demonstrate(name, "--once")

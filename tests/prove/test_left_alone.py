@@ -135,7 +135,7 @@ def test_waiting_order_adds_no_history_event(alone: LeftAlone) -> None:
 def test_wait_shows_its_cause_and_the_time_of_the_next_poll(alone: LeftAlone) -> None:
     assert alone.attempts[1] > alone.attempts[0]
     assert alone.condition in alone.words
-    assert "next look in" in alone.words
+    assert "next check in" in alone.words
 
 
 def test_waiting_order_becomes_ready_without_a_signal(alone: LeftAlone) -> None:

@@ -120,7 +120,7 @@ async def test_command_refuses_beside_the_product_and_repairs_nothing_without_a_
     assert "nothing was written" in await shell.run(f"{COMMAND} --dry-run")
     async with stopped(real_stack):
         warning, report = (await shell.run(f"{COMMAND} --keep-passwords -o json")).split("\n", 1)
-    assert "Keystone refuses a delivered password" in warning
+    assert "password was rotated after the backup, Keystone rejects the restored one" in warning
     changes = json.loads(report)["changes"]
     assert changes == {"statuses": 0, "finalizers": 0, "passwords": 0, "logins": 1, "credentials": 1}
     await team.credential.ready_with(credentialGeneration=2)
@@ -168,7 +168,7 @@ async def test_project_that_korc_has_replaced_is_reported_and_neither_is_lost(re
     if remedy == "return":
         chosen, other = former, new
         async with stopped(real_stack):
-            assert f"returns to project {former}" in await shell.run(COMMAND)
+            assert f"switches back to project {former}" in await shell.run(COMMAND)
     else:
         chosen, other = new, former
         await shell.run(re.search("`(kubectl .*?)`", message)[1])

@@ -55,7 +55,7 @@ async def test_revoke_during_a_keystone_outage_completes_after_the_outage(real_s
         printed = await shell.run("! c5c3-orders revoke team-a --yes --timeout 40s")
     print(printed)
     assert "Timed out" in printed
-    assert "\nended" not in printed
+    assert "\nrevoked" not in printed
     await _ends_and_comes_back(tenant, shell)
 
 

@@ -179,8 +179,8 @@ async def _kills(batch: Batch, kills: Sequence[tuple[float, str]]) -> None:
 
 OUTAGES = {
     "openbao": r"sealed|InvalidProviderConfig|External Secrets has not reported|External Secrets: \w+: .+",
-    "external-secrets": r"External Secrets has not reported on it yet|External Secrets: \w+: .+",
-    "korc": r"K-ORC has not reported on it yet|is being asked|Waiting for \w+/.+",
+    "external-secrets": r"External Secrets has not reported a status yet|External Secrets: \w+: .+",
+    "korc": r"K-ORC has not reported a status yet|is being asked|Waiting for \w+/.+",
     "keystone": r"connection refused|Waiting for \w+/.+|EOF|has not reported",
 }
 """What stops, and what its last words look like."""

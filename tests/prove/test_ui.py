@@ -72,7 +72,7 @@ async def test_ui_shows_what_a_database_order_waits_for(real_stack: Stage) -> No
         await until(waits, bool)
         where = await page(real_stack, order.workflow_id)
         words = ("DatabaseReady True DatabaseProvisioned", "DeliveryReady False DeliveryRefused")
-        await window.shows(f"{where}/user-metadata", "Not Ready", *words, "next look in 600 s")
+        await window.shows(f"{where}/user-metadata", "Not Ready", *words, "next check in 600 s")
         await real_stack.delete("management", "secrets", order.namespace, name)
         await order.resync()  # a foreign Secret signals no order
         await order.is_ready()

@@ -33,7 +33,7 @@ _NOTES = (
     # `wait` reports each obstacle that it happens to see.
     r"waiting( for \S+)?: ",
     # No tenant gets this. `explain` prints it in the tests, because they name a closed port as Temporal's address.
-    r"the steps are not shown: Temporal at \S+ does not answer",
+    r"workflow steps are not shown: Temporal at \S+ (is unreachable|did not respond in time)",
 )
 _MASKS = (
     (r"\b[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}\b", "<id>"),

@@ -54,7 +54,7 @@ async def restore_after_changes(stage: Stage, shell: Shell, tenants, register, *
         assert await keystone_rows(stage) == before
         await disabled.user.wait_for_message("UserReady", "is disabled in Keystone")
         await renamed.user.wait_for_message("UserReady", "was renamed")
-        await deleted.user.wait_for_message("UserReady", "is gone from Keystone")
+        await deleted.user.wait_for_message("UserReady", "no longer exists in Keystone")
         findings = await shell.run("! c5c3-orders audit --resync")
         assert deleted.project.workflow_id in findings
         assert disabled.credential.prefix not in findings
