@@ -79,7 +79,7 @@ async def test_orders_that_share_a_user_both_report_it_and_the_last_one_deletes_
     await story.turns(6)
     for ref in (tenant, story.service):
         reason, message = await reported(story, ref)
-        assert (reason, "was given to two orders" in message) == ("ServiceAccountCollision", True)
+        assert (reason, "is shared by two orders" in message) == ("ServiceAccountCollision", True)
     assert story.keystone.rows[shared].secret == password
 
     story.delivered.clear()
@@ -271,7 +271,7 @@ async def test_a_name_with_white_space_at_an_end_is_refused(story, name):
     await story.order(story.service, account={"userName": name, "adopt": True, "project": {"name": "one-project"}})
     await story.turns(8)
     for ref in (user, project, story.service):
-        assert "white space" in (await reported(story, ref))[1]
+        assert "leading or trailing whitespace" in (await reported(story, ref))[1]
     assert (story.keystone.names("User"), story.keystone.names("Project")) == (["one-user"], ["one-project"])
 
 

@@ -91,7 +91,7 @@ async def test_broker_that_requires_client_certificates_is_reported_as_unsupport
     await edit_cluster(story, rabbitmq=demand)
     await story.turns(1)
     reason, message = await reported(story, story.one)
-    assert (reason, "demands a client certificate" in message) == ("MessagingNotSupported", True)
+    assert (reason, "requires a client certificate" in message) == ("MessagingNotSupported", True)
     await edit_cluster(story, tls={"disableNonTLSListeners": False})
     await story.turns(2)
     assert ready(await story.find("one"))

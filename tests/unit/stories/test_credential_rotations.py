@@ -247,7 +247,7 @@ async def test_admin_rotation_is_refused_if_the_plane_cannot_replace_its_credent
     await story.world.plane(external=True)
     story.world.use(Runner(story.world.clusters, planes=story.plane))
     await story.reads()
-    assert "is served by c5c3-orders" in (await reported(story, story.rotation))[1]
+    assert "is managed by c5c3-orders" in (await reported(story, story.rotation))[1]
     await story.world.plane(name="second")
     assert await story.reads() == "AmbiguousControlPlane"
     assert story.world.verdicts[story.rotation][0].requeue_after is None

@@ -33,7 +33,7 @@ async def assert_restored(story, former):
     for ref in story.all_refs():
         if live := await story.world.find(ref):
             assert ready(live), await reported(story, ref)
-            assert "no order revokes" not in str(live["status"])
+            assert "no order will revoke" not in str(live["status"])
     current = await logins(story)
     assert len(current) == len(former)
     assert all(story._token(auth) for auth in current)
@@ -139,7 +139,7 @@ async def test_a_foreign_user_that_has_taken_the_name_is_left_alone(story):
     story.delivered.clear()
     accesses = await LockedOut(story).take()
     assert all_done(accesses)
-    assert "gone from Keystone" in accesses[0].message
+    assert "no longer exists in Keystone" in accesses[0].message
     assert user_row(story).fields["enabled"]
 
 
@@ -152,7 +152,7 @@ async def test_undo_leaves_a_user_alone_that_has_taken_the_name_during_the_locko
     story.keystone.add("User", "one-user")
     story.delivered.clear()
     (user,) = await lockout.undo()
-    assert (user.final, user.message, story.keystone.trespasses) == (True, "It is gone from Keystone.", [])
+    assert (user.final, user.message, story.keystone.trespasses) == (True, "It no longer exists in Keystone.", [])
 
 
 @in_memory(Entries)
@@ -164,7 +164,7 @@ async def test_undo_does_not_make_an_endpoint_again_that_was_deleted_during_the_
     await lockout.take()
     story.keystone.remove(*story.keystone.list("Endpoint", {}))
     (endpoint,) = await lockout.give_back()
-    assert (endpoint.message, story.rows("Endpoint")) == ("It is gone from Keystone.", [])
+    assert (endpoint.message, story.rows("Endpoint")) == ("It no longer exists in Keystone.", [])
 
 
 @story_test

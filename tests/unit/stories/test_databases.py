@@ -201,7 +201,7 @@ def test_deletion_reports_a_session_that_locks_the_schema_and_finishes_after_it_
         await story.delete("one")
         await story.turns(3)
         (left,) = (await story.world.torn_down(story.ref("one"))).left
-        assert left.startswith("schema 'invoices' to be dropped: a session holds it")
+        assert left.startswith("schema 'invoices' to be dropped: a session is blocking the drop")
         story.mariadb.schemas[SCHEMA].held = False
         await story.world.torn_down(story.ref("one"))
         await story.nothing_is_left()
@@ -255,7 +255,7 @@ async def test_deletion_removes_nothing_while_the_users_cannot_be_dropped(story)
     story.engine.refuse["revoke"] = UsersStay("failed to revoke entry", 400, transient=True)
     await story.delete("one")
     await story.turns(3, 200)
-    assert "whose users cannot be dropped" in await waits_for(story)
+    assert "Its users cannot be dropped" in await waits_for(story)
     assert await story.ordering.children() == children
     assert await story.ordering.secret(story.ref("one")) is not None
 
@@ -273,8 +273,8 @@ async def test_deletion_goes_on_after_five_minutes_without_the_certificate_and_r
     await story.delete("one")
     await story.turns(2, 140)
     assert await waits_for(story) == (
-        f"cert-manager to issue Secret {story.plane}/{CLIENT}, without which the SQL users cannot be dropped. After"
-        " five minutes the deletion goes on, and the users work until their leases expire"
+        f"cert-manager to issue Secret {story.plane}/{CLIENT}, which is required to drop the database users. After"
+        " five minutes the deletion continues without it, and the users stay valid until their OpenBao leases expire"
     )
     await story.turns(4, 30)
     assert await story.find("one") is None
@@ -316,7 +316,7 @@ async def test_shared_user_without_a_lease_blocks_the_deletion_until_it_is_dropp
     older = await lose_the_lease_of_a_shared_user(story)
     await story.delete("one")
     await story.turns(3, 200)
-    assert "for which OpenBao has no lease" in await waits_for(story)
+    assert "because OpenBao has no lease for them" in await waits_for(story)
     del story.mariadb.users[older]
     await story.rests()
     await story.nothing_is_left()
@@ -355,7 +355,7 @@ async def test_schema_is_not_created_while_users_of_an_earlier_one_are_left(stor
     await story.is_placed("one")
     await story.turns(6)
     refusal = (await story.world.conditions(story.ref("one")))["DatabaseReady"]
-    assert (refusal["reason"], "SQL users of an earlier schema" in refusal["message"]) == ("DatabaseCollision", True)
+    assert (refusal["reason"], "users of a previous schema" in refusal["message"]) == ("DatabaseCollision", True)
     await story.delete("one")
     await story.turns(3)
     assert (await story.find("one"), story.mariadb.schemas) == (None, {})
@@ -384,7 +384,7 @@ async def test_many_values_of_the_refresh_annotation_make_one_user_now_and_one_a
         await story.is_refreshed("one")
         await story.turns(1, 1.5)
     assert len(story.mariadb.users) == 2
-    assert "is served again at" in (await story.world.conditions(story.ref("one")))["DatabaseReady"]["message"]
+    assert "is postponed until" in (await story.world.conditions(story.ref("one")))["DatabaseReady"]["message"]
     await story.rests()
     assert len(story.mariadb.users) == 3
 

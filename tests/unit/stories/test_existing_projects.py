@@ -68,10 +68,10 @@ async def test_logins_work_in_another_domain_and_end_with_their_orders(story):
         ({"domainName": "Default"}, {}, "ProjectNotAllowed", "--project-domain corp`"),
         ({"id": ""}, {}, "ProjectNotAllowed", "is frozen"),
         ({"name": "Admin"}, {"projectName": "Admin"}, "ProjectCollision", "reserves the project name"),
-        ({"name": "novels"}, {"projectName": "novels"}, "ProjectFailed", "has another name than 'novels'"),
-        ({"domainName": "Default"}, {"domainName": "Default"}, "ProjectFailed", "is in another domain"),
+        ({"name": "novels"}, {"projectName": "novels"}, "ProjectFailed", "is not named 'novels'"),
+        ({"domainName": "Default"}, {"domainName": "Default"}, "ProjectFailed", "is not in domain"),
         ({"domainName": "firm"}, {"domainName": "firm"}, "ProjectFailed", "has no domain 'firm'"),
-        ({"id": "f" * 32}, {}, "ProjectFailed", "no project with the id"),
+        ({"id": "f" * 32}, {}, "ProjectFailed", "no project with ID"),
     ],
 )
 @books_test

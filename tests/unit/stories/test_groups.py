@@ -37,7 +37,7 @@ def group_id(story):
 async def test_group_must_be_allowed_with_its_exact_spelling_and_domain(story, group):
     await story.allow(GROUP)
     reason, message = await second(story, group, turns=2)
-    assert (reason, "It has group 'Équipe livres' of domain 'corp'." in message) == ("GroupNotAllowed", True)
+    assert (reason, "Allowed: group 'Équipe livres' of domain 'corp'." in message) == ("GroupNotAllowed", True)
     assert not [name for _, _, name in story.admin.objects if name.startswith(prefix(story.ref("two")))]
 
 
@@ -49,7 +49,7 @@ async def test_group_allowed_only_for_other_namespaces_or_clusters_keeps_its_rol
     await story.edit_plane(namespaceAssignments=[*({**each, "allowedGroups": [GROUP]} for each in others), own])
     await story.turns(2)
     reason, message = await reported(story, story.ref("one"))
-    assert (reason, "CobaltCore's definition of ControlPlane drops" in message) == ("GroupNotAllowed", True)
+    assert (reason, "CobaltCore's ControlPlane CRD drops" in message) == ("GroupNotAllowed", True)
     assert story.granted() == [group_id(story)]
     await story.delete("one")
     await story.turns(12)
@@ -142,7 +142,7 @@ async def test_cluster_without_the_group_crd_is_reported(story):
     story.admin.lacks.add(KORC_KEYSTONE_GROUP)
     await story.group_is_created("Default")
     reason, message = await second(story, {"name": GROUP["name"]}, turns=1)
-    assert (reason, "does not serve Group" in message) == ("RoleAssignmentError", True)
+    assert (reason, "has no Group CRD" in message) == ("RoleAssignmentError", True)
 
 
 @pytest.mark.parametrize(

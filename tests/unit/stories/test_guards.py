@@ -14,7 +14,7 @@ from tests.support.stories.tenants import reported, story_test
 from workflows.api.kinds import SECRET
 
 entry_test = in_memory(Entries)
-LEFT = "by an earlier order of this name"
+LEFT = "by an earlier order with the same name"
 
 
 def user_of(story):
@@ -72,7 +72,7 @@ async def test_order_is_not_ready_while_a_replaced_credential_cannot_be_revoked(
     await story.grace_ends()
     await story.turns(6, 40)
     reason, message = await reported(story, ref)
-    assert (reason, "a replaced one is not revoked" in message) == ("CredentialFailed", True)
+    assert (reason, "a previous credential has not been revoked" in message) == ("CredentialFailed", True)
 
     await story.keystone_answers()
     await story.turns(16)

@@ -143,7 +143,8 @@ async def test_an_undo_does_not_wait_for_an_order_that_was_not_ready_before(stor
     monkeypatch.setenv("COLUMNS", "40")
     assert await command(story, undo=True) == 0
     printed = capsys.readouterr().out
-    assert "back       KeystoneUser two-user\n           It was not Ready before either. ServiceAccountColl" in printed
+    remark = "It was not Ready before the lockout either. ServiceAccountColl"
+    assert f"restored      KeystoneUser two-user\n              {remark}" in printed
 
 
 @story_test
@@ -201,7 +202,7 @@ async def test_revoke_and_undo_restore_access_after_the_lockouts_lease_was_delet
     await story.turns(5)
     assert not await logs_in(story, "user")
     assert await command(story, undo=True) == 0
-    assert "revoke it again and then undo that" in capsys.readouterr().out
+    assert "revoke it again and then use --undo" in capsys.readouterr().out
     await revoked(story)
     assert await undone(story) == {}
     assert await logs_in(story, "credential")
@@ -236,7 +237,7 @@ async def test_invented_lockout_in_a_namespace_without_a_plane_counts_only_if_it
     assert await story.admin.get(LEASE, story.tenant, lease["metadata"]["name"]) == lease
 
     assert await command(story, plane=f"{story.tenant}/cp", timeout=600) == 1
-    assert "it has no ControlPlane. The request is recorded" in capsys.readouterr().err
+    assert "this namespace has no ControlPlane. The request is recorded" in capsys.readouterr().err
 
 
 @story_test
@@ -255,7 +256,7 @@ async def test_request_that_is_refused_for_one_plane_does_not_stop_the_others(st
     assert not await logs_in(story, "user")
     printed = capsys.readouterr()
     assert "error: a-cloud: the request could not be recorded" in printed.err
-    assert "The access of team-a to the planes in a-cloud may not have ended." in printed.out
+    assert "Access for team-a to the ControlPlanes in a-cloud may not have been revoked." in printed.out
 
 
 @story_test
@@ -265,8 +266,8 @@ async def test_revoke_exits_with_1_if_an_access_cannot_be_ended(story, capsys):
     assert await followed(story) == 1
     assert await logs_in(story, "user")
     printed = capsys.readouterr().out
-    assert "not ended  KeystoneUser one-user: user one-user" in printed
-    assert "has ended, except as listed above." in printed
+    assert "not revoked   KeystoneUser one-user: user one-user" in printed
+    assert "Revoked all access provisioned for namespace team-a, except as listed above." in printed
 
 
 @story_test
@@ -366,7 +367,7 @@ async def test_command_names_imported_projects_and_the_other_namespaces_that_it_
     assert project_row(story, "shared").get("enabled", True)
     printed = capsys.readouterr()
     assert "warning: disabling project one-project also locks out the orders of team-b" in printed.err
-    assert "is not disabled, because KeystoneService billing has not made it" in printed.out
+    assert "is not disabled, because KeystoneService billing did not create it" in printed.out
 
 
 def without_projects(cutoffs, orders):
@@ -377,19 +378,20 @@ def without_projects(cutoffs, orders):
 async def test_command_fails_if_the_worker_does_not_know_the_option_for_projects(story, monkeypatch, capsys):
     monkeypatch.setattr("activities.lockout.passes.product", without_projects)
     assert await followed(story, disable_projects=True) == 1
-    assert "not ended  KeystoneProject one-project: project one-project" in capsys.readouterr().out
+    assert "not revoked   KeystoneProject one-project: project one-project" in capsys.readouterr().out
 
 
 @story_test
 async def test_command_changes_nothing_after_a_typo_or_without_confirmation(story, monkeypatch, capsys):
     for options, message in (
-        ({"namespace": "tema-a"}, "no plane assigns tema-a.*Did you mean team-a?"),
+        ({"namespace": "tema-a"}, "no ControlPlane has an assignment .* for tema-a.*Did you mean team-a?"),
         (
             {"cluster": "edge-9"},
-            "no plane assigns team-a@edge-9.*No plane names a cluster edge-9.*clusters: .*management",
+            "no ControlPlane has an assignment .* for team-a@edge-9"
+            ".*No ControlPlane refers to cluster edge-9.*clusters: .*management",
         ),
-        ({"plane": "pc"}, "there is no ControlPlane pc. The planes are openstack/cp"),
-        ({"yes": False}, "no terminal"),
+        ({"plane": "pc"}, "there is no ControlPlane pc. Available ControlPlanes: openstack/cp"),
+        ({"yes": False}, "requires a terminal"),
     ):
         with pytest.raises(NotDone, match=message):
             await command(story, **options)
@@ -408,7 +410,7 @@ async def test_command_changes_nothing_after_a_typo_or_without_confirmation(stor
 async def test_unresponsive_worker_and_a_failed_lockout_pass_are_reported(story, monkeypatch, capsys):
     await revoked(story)
     assert await command(story, timeout=20) == 1, "the report on the earlier request has counted"
-    assert "no worker has answered" in capsys.readouterr().err
+    assert "no worker has responded" in capsys.readouterr().err
 
     async def list_without_users(kind, *args, **options):
         if kind == KORC_USER:

@@ -52,7 +52,7 @@ async def test_every_role_stays_while_a_deleted_credential_waits_for_its_consume
         await story.delete_order(ref)
     await story.turns(12)
     assert roles_of(story, "one-user") == ["member", "reader"]
-    assert "being deleted already" in (await reported(story, member))[1]
+    assert "already being deleted" in (await reported(story, member))[1]
 
     if end == "released":
         await story.admin.patch(*secret, {"metadata": {"finalizers": None}})

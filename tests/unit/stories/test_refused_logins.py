@@ -47,7 +47,7 @@ async def test_login_is_tried_again_after_a_quarter_of_the_grace_period_and_at_l
     began = datetime.now(UTC)
     message = await rotation_is_refused(story)
     next_try = story.world.verdicts[credential(story)][0].until
-    assert f"tried again at {next_try:%FT%TZ}" in message
+    assert f"retries at {next_try:%FT%TZ}" in message
     assert began + timedelta(seconds=pause - 1) <= next_try <= datetime.now(UTC) + timedelta(seconds=pause)
     await story.turns(1, pause)
     await story.turns(8)
@@ -64,7 +64,7 @@ async def test_wrong_password_is_tried_three_more_times_and_once_for_each_resync
     await story.turns(60, HOUR)
     assert logins() == 5
     _, message = await reported(story, credential(story))
-    assert f"only `c5c3-orders resync {credential(story).workflow_id}`" in message
+    assert f"only when you run `c5c3-orders resync {credential(story).workflow_id}`" in message
     assert f"`c5c3-orders rotate {story.part('one', 'user').workflow_id}`" in message
     await story.is_resynced()
     await story.turns(20, HOUR)
@@ -97,7 +97,7 @@ async def test_new_password_clears_the_count(story):
     await story.turns(40, HOUR)
     await story.is_rotated("user")
     await story.turns(16)
-    assert "It is tried again at" in (await reported(story, credential(story)))[1]
+    assert "The operator retries at" in (await reported(story, credential(story)))[1]
 
 
 @story_test

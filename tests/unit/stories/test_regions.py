@@ -125,7 +125,7 @@ def test_endpoint_moves_to_its_region_without_a_gap_although_each_step_is_killed
         story = kind(MAIN)
         await story.serve()
         (id_,) = story.keystone.list("Endpoint", {})
-        assert (await story.message()).endswith(f"runs once: openstack endpoint set --region RegionOne {id_}")
+        assert (await story.message()).endswith(f"to run once: openstack endpoint set --region RegionOne {id_}")
         if set_by_hand:
             story.keystone.rows[id_].fields["regionID"] = REGION
         await story.korc_is_upgraded()

@@ -56,8 +56,8 @@ def test_connections_to_a_replica_are_closed_before_and_after_the_login_ends(end
 @pytest.mark.parametrize(
     ("fault", "words"),
     [
-        ("down", "got no answer"),
-        ("lagging", "until the replication has caught up"),
+        ("down", "failed or timed out"),
+        ("lagging", "until replication has caught up"),
         ("refusing", "may not close connections"),
         ("added since the setup", "setup-database-tenant"),
     ],

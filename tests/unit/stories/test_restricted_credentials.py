@@ -74,8 +74,8 @@ async def test_each_edit_replaces_the_credential_once_and_imports_go_with_their_
     ("spec", "cause"),
     [
         ({"roles": ["reader"]}, "lacks a role in spec.roles (reader)"),
-        ({"roles": ["raeder"]}, "finds no role 'raeder'"),
-        ({"accessRules": [RULE]}, "finds no service of the type 'dns'"),
+        ({"roles": ["raeder"]}, "found no role 'raeder'"),
+        ({"accessRules": [RULE]}, "found no service of type 'dns'"),
     ],
 )
 @pytest.mark.parametrize("corrected", [None, ["member"]])
@@ -86,7 +86,7 @@ async def test_refused_edit_leaves_the_credential_delivered_until_it_is_correcte
     reason, message = await reported(story, order(story))
     assert reason == "CredentialFailed"
     assert cause in message
-    assert "Generation 1 stays delivered, but does not have the roles and access rules" in message
+    assert "Generation 1 is still in the Secret, but does not have the roles and access rules" in message
     assert await story.auth(order(story)) == before
 
     await edit(story, roles=corrected, accessRules=None)
@@ -189,7 +189,7 @@ async def test_second_service_of_a_type_stops_a_new_rule_but_no_rotation(story):
     for _ in range(3):  # the search is repeated once a minute
         messages.append((await reported(story, order(story)))[1])
         await story.turns(1)
-    assert any("more than one service of the type 'dns'" in message for message in messages)
+    assert any("more than one service of type 'dns'" in message for message in messages)
     del story.keystone.rows[second]
     await story.turns(20)
     assert await served(story) == (2, {"member"}, [RULE])
@@ -209,7 +209,7 @@ async def test_fields_that_a_crd_has_pruned_give_no_unrestricted_credential(stor
     stored = next(live for key, live in story.admin.objects.items() if key[1:] == (story.tenant, "one-credential"))
     del stored["spec"]["roles"]
     await story.turns(61, 12 * 3600)  # the rotation is due, and the credential has not expired
-    assert "have vanished without an edit" in (await reported(story, order(story)))[1]
+    assert "disappeared although the order was not edited" in (await reported(story, order(story)))[1]
     assert story.keystone.token_for(await story.auth(order(story))).roles == {"reader"}
     await edit(story, roles=["reader"])
     assert await served(story) == (4, {"reader"}, None)

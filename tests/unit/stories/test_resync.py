@@ -80,7 +80,7 @@ _CHANGES = [
     ("role", "RoleAssignment", None, "MissingInKeystone", "openstack role add --user"),
     ("credential", "ApplicationCredential", None, "MissingInKeystone", "c5c3-orders rotate --now"),
     ("service", "Project", _DISABLE, "DisabledInKeystone", "openstack project set --enable"),
-    ("service", "RoleAssignment", None, "MissingInKeystone", "Role 'reader' was withdrawn"),
+    ("service", "RoleAssignment", None, "MissingInKeystone", "Role 'reader' was revoked"),
     ("service", "Service", {"type": "image"}, "ChangedInKeystone", "openstack service set --type=dns"),
     ("service", "Endpoint", {"url": "https://other.example"}, "ChangedInKeystone", f"set --url={_URL}"),
     ("service", "Endpoint", None, "MissingInKeystone", "delete endpoints.openstack.k-orc.cloud"),
@@ -141,7 +141,7 @@ async def test_second_resync_within_a_minute_is_postponed_and_then_answered(stor
     user.fields["name"] = "one-user"
 
     assert "ChangedInKeystone" in await story.resync("user")
-    assert "A resync waits until" in story.message("user")
+    assert "The resync is delayed until" in story.message("user")
     await story.turns(2, 20)
     assert story.probes == asked
     await asyncio.sleep(20)
@@ -299,4 +299,4 @@ async def test_resync_reports_a_user_that_korc_has_yet_to_update_as_unchecked(st
     story.others_act = user_stays_in_progress
     await story.others_act()
     assert UNCHECKED in await story.resync("user")
-    assert "K-ORC has yet to update the user" in story.message("user")
+    assert "K-ORC has not yet updated the user" in story.message("user")

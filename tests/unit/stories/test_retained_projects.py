@@ -40,7 +40,7 @@ def set_by_hand(story, id_, **more):
 @project_test
 async def test_retained_project_stays_and_no_later_order_takes_it_back(story):
     id_ = await served(story, deletionPolicy="Retain")
-    assert "It stays when this order is deleted." in await message(story)
+    assert "The project is kept when this order is deleted." in await message(story)
     await removed(story)
     assert id_ in story.keystone.rows
     assert not (await story.admin.list(LEASE, story.plane))["items"]
@@ -60,7 +60,7 @@ async def test_project_stays_retained_when_the_field_is_dropped_and_the_child_is
     await story.cloud_is_renamed()
     await story.turns(8, 1)
     assert (await story.child("one"))["spec"]["cloudCredentialsRef"]["cloudName"] == "root"
-    assert "It stays" in await message(story)
+    assert "The project is kept" in await message(story)
     await removed(story)
     assert id_ in story.keystone.rows
 
@@ -128,7 +128,7 @@ async def test_retained_project_stays_when_somebody_deletes_its_child(story):
     id_ = await served(story, deletionPolicy="Retain")
     await story.child_is_deleted("one")
     await story.turns(6, 1)
-    assert "This order has made it, but its K-ORC object was deleted" in await message(story)
+    assert "This order created it, but its K-ORC object has since been deleted" in await message(story)
 
     await story.is_allowed()
     await story.uses_existing("one")
@@ -232,8 +232,9 @@ async def test_collision_with_another_order_advises_no_deletion_and_ends_with_th
     await story.is_placed("two")
     await story.turns(4, 1)
     reason, text = await reported(story, story.ref("two"))
-    assert (reason, text.startswith("Another order claims project 'atlas'")) == ("ProjectCollision", True)
-    assert not any(words in text for words in ("delete", "earlier order", "one"))
+    assert (reason, text.startswith("Another order has claimed project 'atlas'")) == ("ProjectCollision", True)
+    advice = text.replace("if the other order and its project are deleted", "")
+    assert not any(words in advice for words in ("delete", "earlier order", "one"))
 
     await removed(story)
     await story.turns(4, 1)  # far less than the two minutes for which a probe is trusted

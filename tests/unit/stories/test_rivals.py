@@ -40,6 +40,6 @@ async def test_a_step_of_an_order_that_was_replaced_meanwhile_writes_nothing(sto
     await story.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
     await story.world.delete(ref)
     await story.world.order("replaced")
-    with pytest.raises(ApplicationError, match="is gone"):
+    with pytest.raises(ApplicationError, match="no longer exists"):
         await run(story.world.steps.provision_project, inputs)
     assert await story.world.names() == before

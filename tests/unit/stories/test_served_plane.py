@@ -55,7 +55,7 @@ async def test_a_plane_without_its_secret_names_it_and_recovers(story):
     assert await story.reason() == "WaitingForCloudsYaml"
     assert "Secret openstack/keystone-admin" in await story.message()
     reason, message = await reported(story, story.part("one", "project"))
-    assert (reason, "It reads WaitingForCloudsYaml" in message) == ("WaitingForAdminCredential", True)
+    assert (reason, "It reports WaitingForCloudsYaml" in message) == ("WaitingForAdminCredential", True)
     await story.write("keystone-admin", password=ADMIN_PASSWORD["password"])
     await story.turns(4)
     assert await story.reason() == WORKS
@@ -175,7 +175,7 @@ async def test_an_admin_who_loses_the_role_is_reported(story):
     story.keystone.rows[assignment].fields["roleID"] = story.keystone.id_of("Role", "member")
     await story.turns(10)
     assert await story.reason() == "CredentialDrift"
-    assert "lacks the role admin" in await story.message()
+    assert "lacks the admin role" in await story.message()
 
 
 @plane_test

@@ -86,5 +86,5 @@ async def test_second_order_for_a_secret_name_reports_the_first_order(story):
     await story.turns(6, 1)
     reason, message = await reported(story, twin)
     assert reason == "DeliveryRefused"
-    assert "holds the credential of KeystoneUser team-a/one-user" in message
-    assert "Delete this KeystoneApplicationCredential, and order it under another name" in message
+    assert "contains the credential of KeystoneUser team-a/one-user" in message
+    assert "Delete this KeystoneApplicationCredential and recreate it under a different name" in message

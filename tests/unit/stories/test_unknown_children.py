@@ -93,7 +93,7 @@ async def test_removed_role_is_revoked_but_its_role_child_stays_while_an_unknown
     await story.admin.delete(*child, (await story.admin.get(*child))["metadata"]["uid"])
     await story.turns(6)
     assert await story.registered.names("Role", "RoleAssignment") == []
-    assert "does not serve" not in await story.message("AccountReady")
+    assert "not managed by c5c3-orders" not in await story.message("AccountReady")
 
 
 @story_test
@@ -117,8 +117,8 @@ async def test_fields_that_cobaltcore_has_served_are_named_in_the_conditions_and
     await story.turns(2)
     assert ready(await story.world.live(story.service))
     assert await story.registered.versions() == before
-    assert "spec.catalog.registeredLimits is not served" in await story.message("CatalogReady")
-    assert "spec.account.systemRoles is not served" in await story.message("AccountReady")
+    assert "spec.catalog.registeredLimits is not supported" in await story.message("CatalogReady")
+    assert "spec.account.systemRoles is not supported" in await story.message("AccountReady")
 
 
 @in_memory(Tenants)

@@ -55,7 +55,7 @@ async def test_order_on_a_plane_with_an_external_keystone_is_sent_to_another_pla
     await story.is_placed("one")
     await story.turns(1)
     assert await reasons(story) == ("MessagingNotDeclared", "MessagingNotDeclared")
-    assert "which plane offers vhosts" in (await story.find("one"))["status"]["conditions"][0]["message"]
+    assert "which ControlPlane offers them" in (await story.find("one"))["status"]["conditions"][0]["message"]
 
 
 @pytest.mark.row("Q03", "Q25")
@@ -141,16 +141,16 @@ async def test_each_wait_has_its_reason_and_the_permission_is_created_after_the_
     await story.registered.store(False, story.plane)
     await reads("SecretStoreNotReady", "sealed")
     await story.registered.store(True, story.plane)
-    await reads("WaitingForVhost", "has not declared Vhost")
+    await reads("WaitingForVhost", "has not reconciled Vhost")
     story.broker.refuses = "Vhost"
     await story.operator.turn()
     await reads("VhostFailed", "the limit is reached")
     story.broker.refuses = ""
     await story.operator.turn()
-    await reads("WaitingForUser", "has not declared User")
+    await reads("WaitingForUser", "has not reconciled User")
     assert await story.child("Permission") is None
     await story.operator.turn()
-    await reads("WaitingForUser", "has not declared Permission")
+    await reads("WaitingForUser", "has not reconciled Permission")
     await story.operator.turn()
     story.broker.permissions.clear()
     await reads("LoginRefused", "refused for user")
@@ -376,7 +376,9 @@ def test_vhost_without_a_user_of_the_order_is_kept_and_named_in_the_log(caplog):
         await story.delete("one")
         await story.rests()
         assert (await story.find("one"), list(story.broker.vhosts)) == (None, [story.vhost()])
-        assert any(f"vhost {story.vhost()!r} stays in the broker" in line for line in caplog.messages)
+        assert any(
+            f"vhost {story.vhost()!r} and its messages were kept in the broker" in line for line in caplog.messages
+        )
 
     play()
 

@@ -94,7 +94,7 @@ async def test_a_role_that_is_no_longer_allowed_goes_into_no_new_credential(stor
     await story.turns(8)
     for ref in (credential, another):
         reason, message = await reported(story, ref)
-        assert (reason, "binds the role 'member'" in message) == ("RoleNotAllowed", True)
+        assert (reason, "assigns the role 'member'" in message) == ("RoleNotAllowed", True)
     assert len(story.keystone.names("ApplicationCredential")) == 1
 
     await story.delete_order(another)

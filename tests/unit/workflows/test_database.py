@@ -270,14 +270,14 @@ def test_stored_role_with_any_changed_field_compares_unequal(change: Object) -> 
     ("spec", "word"),
     [
         ({"services": {"keystone": {"mode": "External"}}}, "External"),
-        ({"infrastructure": {"database": {"host": "db.example.org"}}}, "not run by the plane"),
+        ({"infrastructure": {"database": {"host": "db.example.org"}}}, "does not manage its database"),
         (
             {"services": {"keystone": {"dedicatedBackingServices": {"database": {"clusterRef": {"name": "own"}}}}}},
-            "of its own",
+            "a dedicated database",
         ),
         ({"services": {"keystone": {"databaseCredentialsMode": "Static"}}}, "Static"),
         ({"infrastructure": {"database": {"clusterRef": {"name": "m"}, "credentialsMode": "Static"}}}, "Static"),
-        ({"infrastructure": {}}, "not run by the plane"),
+        ({"infrastructure": {}}, "does not manage its database"),
     ],
 )
 def test_plane_without_dynamic_credentials_is_refused_on_both_conditions(spec: Object, word: str) -> None:
@@ -660,9 +660,11 @@ def test_a_secret_with_the_current_credential_is_not_called_stale() -> None:
     ownerless = DELIVERED.model_copy(
         update={"metadata": DELIVERED.metadata.model_copy(update={"owner_references": ()})}
     )
-    assert deliver(edited, "ca").verdict.message.endswith("does not hold the current credential yet.")
-    assert deliver(DELIVERED, "ca").verdict.message.endswith("holds the current credential, but has yet to get ca.crt.")
-    assert deliver(ownerless).verdict.message.endswith("but has yet to be brought up to date.")
+    assert deliver(edited, "ca").verdict.message.endswith("does not contain the current credential yet.")
+    assert deliver(DELIVERED, "ca").verdict.message.endswith(
+        "contains the current credential, but these keys have not been updated yet: ca.crt."
+    )
+    assert deliver(ownerless).verdict.message.endswith("but other updates to it are pending.")
 
 
 @pytest.mark.row("M21")
@@ -740,8 +742,8 @@ def test_remaining_children_are_reported_with_their_controllers_messages() -> No
     for body in (manifests.database(scene.want), manifests.external_secret(scene.want)):
         scene.put(body, {"conditions": [ready]}, metadata={**body["metadata"], **leaving})
     left = {each.partition(" ")[0]: each for each in teardown(scene).left}
-    assert "(held by f; mariadb-operator: no connection)" in left["Database"]
-    assert "(held by f; External Secrets: no connection)" in left["ExternalSecret"]
+    assert "(finalizers: f; mariadb-operator: no connection)" in left["Database"]
+    assert "(finalizers: f; External Secrets: no connection)" in left["ExternalSecret"]
 
 
 def test_teardown_leaves_foreign_objects_alone() -> None:

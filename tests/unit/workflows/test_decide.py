@@ -163,7 +163,7 @@ def test_a_wait_on_an_external_plane_names_its_cause() -> None:
 @pytest.mark.parametrize("conditions", [(AVAILABLE, SUCCESS), stopped(AMBIGUOUS)])
 def test_existing_project_is_never_taken_over(conditions: tuple[dict[str, Any], ...]) -> None:
     message = expect(ask(probe=probe(*conditions)), "ProjectCollision")
-    for part in ("'billing'", "'Default'", "never taken over", "projectName"):
+    for part in ("'billing'", "'Default'", "not adopted automatically", "projectName"):
         assert part in message
 
 
@@ -297,7 +297,7 @@ def test_outdated_project_is_updated_only_after_a_probe_confirms_that_it_exists(
         )
         expect(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0"), known=PROJECT_ID), "WaitingForProject", DROP_PROBE)
         message = expect(ask(stale, by_id(*GONE), known=PROJECT_ID), "ProjectFailed")
-        for part in ("'billing'", "gone from Keystone", PROJECT_ID, "create it again"):
+        for part in ("'billing'", "no longer exists in Keystone", PROJECT_ID, "create it again"):
             assert part in message
         expect(ask(stale, by_id(*GONE, age=timedelta(minutes=3)), known=PROJECT_ID), "ProjectFailed", DROP_PROBE)
     fetched = condition("Available", "True", "Success", since=NOW - timedelta(seconds=5))
@@ -512,7 +512,7 @@ def test_probe_decides_whether_a_project_without_an_id_is_deleted_or_detached(
     assert does(removal(project, probe(*ABSENT, age=timedelta(minutes=2)))) == (DELETE, DROP_PROBE)
     strangers = removal(project, probe(AVAILABLE, age=timedelta(minutes=2)))
     assert does(strangers) == (DETACH,)
-    assert "left alone" in strangers.left[0]
+    assert "will be kept" in strangers.left[0]
     (write,) = strangers.writes
     nobodys = write.body["spec"]["cloudCredentialsRef"]
     assert nobodys != plane().managed_cred_ref, "K-ORC, which any write wakes, must not find the stranger's"

@@ -85,7 +85,7 @@ def test_cleanup_selects_only_objects_with_both_our_labels_and_a_matching_name()
 
 def test_message_about_a_foreign_object_names_the_object_and_the_remedy() -> None:
     text = describe_foreign_child(KORC_PROJECT, "openstack", "a")
-    for part in ("Project openstack/a", "was not created by this order", "put back its labels"):
+    for part in ("Project openstack/a", "was not created by this order", "restore its labels"):
         assert part in text
 
 

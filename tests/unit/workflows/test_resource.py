@@ -110,7 +110,7 @@ def test_foreign_project_that_korc_adopted_after_ours_vanished_is_left_alone() -
     theirs = tagged(AVAILABLE, SUCCESS, tag=None, recorded=False, id_="p-2")
     decision = decide_on(theirs, known="p-1")
     assert decision.verdict.reason == "ProjectCollision"
-    for part in ("'billing'", "(p-1) is gone", "p-2", "never taken over"):
+    for part in ("'billing'", "(p-1) no longer exists", "p-2", "not adopted automatically"):
         assert part in decision.verdict.message
     assert acts(decision) == [(Act.DETACH, PROJECT)]
     assert decision.writes[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
@@ -133,8 +133,8 @@ def test_a_name_that_keystone_refuses_is_a_collision_once_the_probe_has_found_it
 
 def test_collision_message_mentions_that_the_orders_own_project_is_gone() -> None:
     found = asked(AVAILABLE, id_="theirs")
-    assert "The order's own, p-1, is gone" in decide_on(found, known="p-1").verdict.message
-    assert "An earlier order of this name" in decide_on(found).verdict.message
+    assert "that this order created (p-1) no longer exists" in decide_on(found, known="p-1").verdict.message
+    assert "An earlier order with the same name" in decide_on(found).verdict.message
 
 
 def test_a_project_that_lost_its_id_is_found_again() -> None:

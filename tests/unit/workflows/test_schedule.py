@@ -78,7 +78,7 @@ def test_unreported_retry_of_an_error_is_allowed_only_if_it_ends_before_the_repo
 
 def test_long_pause_after_an_error_of_openbao_is_shown_as_the_latest_time():
     assert pace.describe(1800, probed=True).endswith("at the latest in 1800 s")
-    assert pace.describe(1800, probed=False) == "next look in 1800 s"
+    assert pace.describe(1800, probed=False) == "next check in 1800 s"
 
 
 @pytest.mark.parametrize(("waited", "seconds"), [(10, 10), (90, 30), (160, 180), (900, 300), (86400, 600)])

@@ -80,7 +80,7 @@ class Live:
 
 NOTHING_SWEPT = Removing()
 SWEEPING = Removing(
-    writes=(Write(act=Act.DELETE, kind=KORC_ROLE, name="old"),), left=("Role openstack/old to be gone",), linger=True
+    writes=(Write(act=Act.DELETE, kind=KORC_ROLE, name="old"),), left=("Role openstack/old to be removed",), linger=True
 )
 
 

@@ -142,7 +142,7 @@ def test_admin_refusal_uses_the_planes_configured_user_and_domain() -> None:
 def test_admin_refusal_does_not_suggest_deleting_an_order_that_may_own_the_admin() -> None:
     live, user = Live(), account(userName="admin")
     owned, free = (admin_refusal(live.reg, user, may_own=may_own) for may_own in (True, False))
-    assert "identity of its own" in owned.verdict.message
+    assert "Configure a separate user" in owned.verdict.message
     assert "Delete this order" not in owned.verdict.message
     assert "Delete this order and create it under another name" in free.verdict.message
 
@@ -233,8 +233,8 @@ def test_existing_project_is_a_collision_that_suggests_referencing_it(
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     live.unclaimed.add(manifests.project_claim(live.reg, CREATED))
     message = expect(decide_on(live), "ServiceAccountCollision")
-    assert "project.create to false" in message
-    assert "adopt" not in message
+    assert "project.create set to false" in message
+    assert "adopt" not in message.replace("never adopted", "")
     # Consent to adopting a user does not cover a project.
     expect(decide_on(live, account(create=True, adopt=True)), "ServiceAccountCollision")
 
@@ -310,7 +310,7 @@ def test_existing_user_is_a_collision_that_suggests_adopt_or_removal() -> None:
     live.unclaimed.add(manifests.user_claim(live.reg, CREATED))
     message = expect(decide_on(live), "ServiceAccountCollision")
     assert "spec.account.adopt" in message
-    assert "remove the block" in message
+    assert "or remove spec.account" in message
 
 
 def test_collision_with_keystones_admin_does_not_suggest_adopt() -> None:
@@ -509,7 +509,7 @@ def test_korc_without_role_assignments_serves_only_accounts_without_roles(roles:
         expect(decide_on(live, user), "AccountProvisioned")
         return
     message = expect(decide_on(live, user), "ServiceAccountError")
-    for part in ("'reader', 'Member'", "RoleAssignment (openstack.k-orc.cloud/v1alpha1)", "Install", "no roles"):
+    for part in ("'reader', 'Member'", "RoleAssignment CRD (openstack.k-orc.cloud/v1alpha1)", "Install", "no roles"):
         assert part in message
 
 
@@ -660,7 +660,7 @@ def test_wait_message_names_the_first_unready_of_project_user_password_and_roles
     message = expect(decide_on(live, user), "WaitingForServiceAccounts")
     assert "Role 'reader'" in message
     put_user(live, over=user, generation=1, applied=None)
-    assert "not applied" in expect(decide_on(live, user), "WaitingForServiceAccounts")
+    assert "has not been applied" in expect(decide_on(live, user), "WaitingForServiceAccounts")
     put_user(live, WORKING, over=user, applied=None, id_="")
     assert USER[1] in expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.put(manifests.project(live.reg, user), WORKING)
@@ -696,7 +696,7 @@ def test_roles_are_imported_and_assigned_and_a_long_missing_role_is_reported() -
     live.put(manifests.role_import(live.reg, "reader"), condition("Available", "False", "Progressing", ABSENT[1]["message"], since=since))  # fmt: skip  # noqa: E501
     message = expect(decide_on(live, user), "WaitingForServiceAccounts")
     assert message.endswith(
-        f"{ABSENT[1]['message']} (K-ORC has not found it for minutes, so it may not exist in Keystone)"
+        f"{ABSENT[1]['message']} (K-ORC has not found it after several minutes, so it may not exist in Keystone)"
     )
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="r")
     expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.APPLY, assign))
@@ -724,7 +724,7 @@ def test_terminal_error_is_cleared_if_korc_created_an_assignment_but_could_not_f
     message = expect(decide_on(live, user), "ServiceAccountsFailed", (Act.UNLATCH, ("RoleAssignment", assign)))
     assert words in message
     live.put(body, *stopped(words, "UnrecoverableError"), annotations={UNLATCHED_AT: NOW.isoformat()})
-    assert "after a pause" in expect(decide_on(live, user), "ServiceAccountsFailed")
+    assert "after a delay" in expect(decide_on(live, user), "ServiceAccountsFailed")
 
 
 # -- resources re-created in Keystone -----------------------------------------------------------------------------
@@ -753,8 +753,8 @@ def test_assignment_with_a_stale_id_is_deleted_and_recreated(
     for part in (
         "Role 'reader'",
         f"{field} before",
-        f"{changed[0]} openstack/{changed[1]} now has the id",
-        "created again",
+        f"{changed[0]} openstack/{changed[1]} now has ID",
+        "recreated",
     ):
         assert part in message
     assert decision.linger
@@ -775,7 +775,7 @@ def test_role_deleted_in_keystone_is_reimported_after_its_assignment_is_deleted(
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
     live.put(imported, *gone, id_="role-0")
     message = expect(decide_on(live, user), "ServiceAccountsFailed", (Act.DELETE, assign))
-    for part in ("Role 'reader'", "resource has been deleted from OpenStack", "about to be repeated"):
+    for part in ("Role 'reader'", "resource has been deleted from OpenStack", "will be retried"):
         assert part in message
     live.put(assigned, *DONE, deleting=True)
     expect(decide_on(live, user), "ServiceAccountsFailed")
@@ -855,7 +855,7 @@ def test_user_deleted_by_hand_has_its_assignments_deleted_first() -> None:
     assign = ("RoleAssignment", assigned["metadata"]["name"])
     put_user(live, over=user, deleting=True)
     message = expect(decide_on(live, user), "WaitingForServiceAccounts", (Act.DELETE, assign))
-    assert "is being deleted (held by openstack.k-orc.cloud/" in message
+    assert "is being deleted (blocked by openstack.k-orc.cloud/" in message
     live.put(assigned, *DONE, deleting=True)
     expect(decide_on(live, user), "WaitingForServiceAccounts")
     live.drop(assigned)
@@ -890,7 +890,7 @@ def test_respelled_role_is_assigned_only_after_the_old_assignment_is_gone() -> N
     message = expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.APPLY, role))
     assert "Role 'member'" in message
     live.put(manifests.role_import(live.reg, "member"), *DONE, id_="role-0")
-    assert "binds it as 'Member'" in expect(decide_on(live, now), "WaitingForServiceAccounts")
+    assert "assigns it as 'Member'" in expect(decide_on(live, now), "WaitingForServiceAccounts")
     live.put(manifests.assignment(live.reg, "member"), *DONE)
     expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.DELETE, assign))
     for former in (manifests.assignment(live.reg, "Member"), manifests.assignment(live.reg, "member")):
@@ -925,7 +925,9 @@ def test_account_is_not_ready_until_a_removed_role_is_gone() -> None:
     live = Live()
     put_ready_account(live)
     held = decide_on(live, CREATED, SWEEPING)
-    assert "Role openstack/old to be gone" in expect(held, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
+    assert "Role openstack/old to be removed" in expect(
+        held, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old"))
+    )
     assert held.fields["account"]["userID"] == USER_ID
 
 

@@ -213,7 +213,9 @@ def test_child_available_only_for_an_older_generation_is_not_ready(which: str) -
     live.put(body, available, id_="x")
     assert body["metadata"]["name"] in expect(decide_on(live), "WaitingForCatalog")
     live.put(body, available, condition("Progressing", "False", "Success", "is up to date", generation=2), id_="x")
-    assert expect(decide_on(live), "WaitingForCatalog").endswith("K-ORC has not reported on its latest change yet")
+    assert expect(decide_on(live), "WaitingForCatalog").endswith(
+        "K-ORC has not reported a status for the latest change yet"
+    )
 
 
 def test_wait_on_an_external_plane_takes_its_reason_only_from_the_child_being_waited_for() -> None:
@@ -244,7 +246,7 @@ def test_service_deleted_by_hand_has_its_endpoints_deleted_first() -> None:
     put_ready_catalog(live)
     live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="s", deleting=True)
     said = expect(decide_on(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
-    assert "created again once it is gone" in said
+    assert "will be recreated afterward" in said
     for each in TWO.endpoints:
         live.put(manifests.entry(live.reg, TWO).endpoint(each), *DONE, id_=ENDPOINT_ID, deleting=True)
     expect(decide_on(live), "WaitingForCatalog")
@@ -320,7 +322,7 @@ def test_catalog_omitted_from_the_spec_has_a_true_condition_once_its_children_ar
     assert decision.fields == {"catalog": None}
     going = decide_on(live, None, SWEEPING)
     message = expect(going, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
-    assert "Role openstack/old to be gone" in message
+    assert "Role openstack/old to be removed" in message
     assert going.fields == {"catalog": None}
     assert going.linger
 
@@ -357,7 +359,7 @@ def test_endpoint_with_a_stale_service_id_is_deleted_and_recreated() -> None:
     )
     decision = decide_on(live)
     message = expect(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
-    for part in ("serviceID service-0", f"Service openstack/{P}service now has the id service-1", "created again"):
+    for part in ("serviceID service-0", f"Service openstack/{P}service now has ID service-1", "recreated"):
         assert part in message
     assert decision.linger
     live.put(

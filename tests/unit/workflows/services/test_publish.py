@@ -99,7 +99,7 @@ def test_source_secret_push_secret_and_external_secret_are_written_in_sequence()
     put_fetch(live)
     assert "does not exist yet" in waits(decide_on(live))
     put_consumer(live, "")
-    assert "does not hold the current password" in waits(decide_on(live))
+    assert "does not contain the current credential" in waits(decide_on(live))
     put_consumer(live)
     message = expect(decide_on(live), "AccountProvisioned")
     assert "team-a/images-credentials" in message
@@ -158,13 +158,13 @@ def test_rotated_password_is_pushed_and_fetched_before_the_account_is_ready() ->
     waits(decide_on(live, new), (Act.APPLY, PUSH))
     # Still Ready from the previous push.
     put_push(live, digest=TWO, synced="1-a")
-    assert "has not brought" in waits(decide_on(live, new))
+    assert "has not pushed" in waits(decide_on(live, new))
     put_push(live, digest=TWO, synced="1-b")
     decision = decide_on(live, new)
     waits(decision, (Act.APPLY, FETCH))
     assert decision.writes[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{TWO}/1-b"}
     put_fetch(live, f"{TWO}/1-b")
-    assert "does not hold the current password" in waits(decide_on(live, new))
+    assert "does not contain the current credential" in waits(decide_on(live, new))
     put_consumer(live, "two")
     expect(decide_on(live, new), "AccountProvisioned")
 
@@ -190,7 +190,7 @@ def test_keystones_ca_is_delivered_and_renewed() -> None:
     assert decision.writes[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
     live.put(delivery.external_secret(live.reg, TWO, "1-b", ("password", "clouds.yaml", "cacert")), READY)
     waits(decide_on(live, private))
-    assert "holds the current login, but is out of date in cacert" in decide_on(live, private).verdict.message
+    assert "contains the current credential, but has outdated keys (cacert)" in decide_on(live, private).verdict.message
     data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
     live.put({"kind": SECRET, "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
     expect(decide_on(live, private), "AccountProvisioned")

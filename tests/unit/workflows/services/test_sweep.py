@@ -212,7 +212,7 @@ def test_terminating_child_with_a_restored_finalizer_names_who_set_it() -> None:
     set_by(live, KORC_PROJECT, name, "velero-server")
     found = removal(live)
     assert not [write for write in found.writes if write.name == name]
-    (left,) = [each for each in found.left if f"{name} to be gone" in each]
+    (left,) = [each for each in found.left if f"{name} to be removed" in each]
     assert "velero-server has set the finalizer openstack.k-orc.cloud/project" in left
 
 
@@ -225,7 +225,7 @@ def test_remaining_children_are_reported_with_what_holds_them() -> None:
     left = removal(live).left
     assert any("Service" in each and "K-ORC: Waiting for finalizer" in each for each in left)
     (said,) = [each for each in left if each.startswith("PushSecret")]
-    assert "held by pushsecret.externalsecrets.io/finalizer" in said
+    assert "finalizers: pushsecret.externalsecrets.io/finalizer" in said
     assert "K-ORC" not in said
 
 
