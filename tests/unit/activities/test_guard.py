@@ -137,7 +137,7 @@ async def test_guard_blocks_writes_after_consent_is_withdrawn_except_in_teardown
 ) -> None:
     """A retry may run minutes after the reconciliation was admitted."""
     await lifted(made, consents)
-    with pytest.raises(Moved, match="not served any more"):
+    with pytest.raises(Moved, match="can no longer be reconciled"):
         await lifted(made, now)
     await lifted(made, now, deleting=True)
 
@@ -160,7 +160,7 @@ async def test_step_for_an_earlier_rotate_now_writes_nothing(request_now, is_obs
     runner = Runner(SimpleNamespace(management=cluster, get=AsyncMock(return_value=cluster)))
     usual = inputs("MariaDBDatabase")
     revoking = usual.model_copy(update={"order": usual.order.model_copy(update={"replaces": "u/1", "revokes": True})})
-    with pytest.raises(Moved, match="newer request") if is_obsolete else nullcontext():
+    with pytest.raises(Moved, match="newer rotation request") if is_obsolete else nullcontext():
         await (await runner._writing(revoking)).guard.check()
     await (await runner._writing(usual)).guard.check()
 

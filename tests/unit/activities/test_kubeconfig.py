@@ -80,10 +80,10 @@ async def test_fields_without_effect_are_ignored(server: ScriptedOpenBao, tmp_pa
         ({"server": "https://<server>:6443"}, {}, "server 'https://<server>:6443' is not an address"),
         ({"server": "https://localhost:port"}, {}, "server 'https://localhost:port' is not an address"),
         ({"server": None}, {}, "server '' is not an address"),
-        ({"server": f"https://me:{TOKEN}@localhost"}, {}, "server contains a login"),
+        ({"server": f"https://me:{TOKEN}@localhost"}, {}, "server contains credentials"),
         ({"certificate-authority-data": "DATA+OMITTED"}, {}, "certificate-authority-data is not in PEM format"),
         ({}, {"client-key-data": "$KEY"}, "client-key-data is not base64"),
-        ({}, {"client-key-data": None}, "are not a certificate and its key"),
+        ({}, {"client-key-data": None}, "are not a valid key pair"),
         ({}, {"token": f"{TOKEN}\nmore"}, "token has more than one line"),
         ({}, {"token": f"“{TOKEN}”"}, "token has a character that is not printable ASCII"),
         ({}, {"token": [TOKEN]}, "token is not a string"),
@@ -104,9 +104,9 @@ async def test_unusable_kubeconfig_field_is_named_in_the_error_without_leaking_t
         ("", "it is empty"),
         (f"users:\n\ttoken: {TOKEN}", "it is not valid YAML (line 2, column 1)"),
         ("created: 2026-13-45", "it is not valid YAML"),
-        (encoded(b"apiVersion: v1\n"), "it is still base64; decode it"),
+        (encoded(b"apiVersion: v1\n"), "it is still base64-encoded; decode it"),
         ("users: 7", "'users' is not a list of entries with 'name' and 'user'"),
-        ("contexts: [{name: a}, {name: 2}]", "it names no current context (its contexts: 2, a)"),
+        ("contexts: [{name: a}, {name: 2}]", "it has no current context (its contexts: 2, a)"),
         ("contexts: [{name: a}]\ncurrent-context: b", "it has no context 'b' (its contexts: a)"),
     ],
 )
@@ -130,7 +130,7 @@ async def test_the_server_is_verified_as_by_kubectl(server: ScriptedOpenBao, tmp
     assert not context.verify_flags & ssl.VERIFY_X509_STRICT
     other = {"certificate-authority-data": encoded(authority(tmp_path, "other").certificate.read_bytes())}
     for wrong in (other, {**other, "insecure-skip-tls-verify": "false"}, {"tls-server-name": "other.test"}):
-        with pytest.raises(ClusterError, match="its certificate is not accepted"):
+        with pytest.raises(ClusterError, match="certificate verification failed"):
             await logs_in(server, await target(config(server, wrong)))
     await logs_in(server, await target(config(server, {**other, "insecure-skip-tls-verify": True})))
 

@@ -179,13 +179,13 @@ CREDS = f"/v1/database/mariadb/creds/{NAME}"
 @pytest.mark.parametrize(
     ("error", "beginning", "needs_setup"),
     [
-        ("invalid connection", "The MariaDB cannot be reached", False),
-        ("dial tcp: lookup mariadb: no such host", "The MariaDB cannot be reached", False),
-        ("Error 1231 (42000): Variable can't be set to 'server is read-only'", "The MariaDB's Service leads", False),
-        ("Error 1040: Too many connections", "The MariaDB has returned an error", False),
-        ("Error 1045 (28000): Access denied for user 'root'", "The MariaDB refuses OpenBao's login", True),
-        ("tls: x509: certificate signed by unknown authority", "The MariaDB's certificate", True),
-        ("local node not active but active cluster node not found", "OpenBao answered", False),
+        ("invalid connection", "MariaDB is unreachable", False),
+        ("dial tcp: lookup mariadb: no such host", "MariaDB is unreachable", False),
+        ("Error 1231 (42000): Variable can't be set to 'server is read-only'", "The MariaDB Service points", False),
+        ("Error 1040: Too many connections", "MariaDB returned an error", False),
+        ("Error 1045 (28000): Access denied for user 'root'", "MariaDB denied access to OpenBao", True),
+        ("tls: x509: certificate signed by unknown authority", "MariaDB's certificate", True),
+        ("local node not active but active cluster node not found", "OpenBao returned", False),
     ],
 )
 async def test_error_begins_with_the_system_at_fault_and_is_retried(server, client, error, beginning, needs_setup):
@@ -266,11 +266,11 @@ async def test_response_404_for_an_unmounted_path_is_an_error(server: ScriptedOp
         (503, {"errors": ["Vault is sealed"]}, "Vault is sealed", True),
         (400, {"errors": ["no"]}, "no", False),
         (502, b"<html>bad gateway</html>", "<html>bad gateway</html>", True),
-        (500, b"", "(an empty answer)", True),
+        (500, b"", "(empty response)", True),
         (429, {"errors": ["rate limit quota exceeded"]}, "rate limit quota exceeded", True),
         (472, {"errors": ["disaster recovery mode"]}, "disaster recovery mode", True),
-        (473, b"", "(an empty answer)", True),
-        (307, b"", "(an empty answer)", True),
+        (473, b"", "(empty response)", True),
+        (307, b"", "(empty response)", True),
     ],
 )
 async def test_error_names_status_method_path_and_openbaos_message(
@@ -278,7 +278,7 @@ async def test_error_names_status_method_path_and_openbaos_message(
 ) -> None:
     server.answer(f"GET {ROLE}", status, body)
     error = await refusal(client, server)
-    assert str(error) == f"OpenBao answered {status} to GET database/mariadb/roles/{NAME}: {words}"
+    assert str(error) == f"OpenBao returned {status} for GET database/mariadb/roles/{NAME}: {words}"
     assert (error.status, error.transient) == (status, transient)
     assert server.calls[-1] == f"POST {REVOKE_SELF}", "the token is given back after a failure"
 
@@ -322,7 +322,7 @@ async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
 ) -> None:
     server.answer(f"POST {ROLE}", status, location=f"{server.bao.server}{ROLE}")
     async with client.session(server.bao, server.pair, soon()) as session:
-        with pytest.raises(OpenBaoError, match=f"answered {status} to POST"):
+        with pytest.raises(OpenBaoError, match=f"returned {status} for POST"):
             await session.write_role(NAME, role("a", "openstack"))
     assert f"GET {ROLE}" not in server.calls
 
@@ -334,7 +334,7 @@ async def test_errors_name_the_setup_scripts_and_redact_our_tokens(server: Scrip
     assert error.transient, "OpenBao answers so, too, while it cannot reach the API server"
     text = str(error)
     for word in (
-        "reviewer's token",
+        "reviewer token",
         "setup-auth",
         "setup-policies",
         "setup-database-tenant",
@@ -356,7 +356,7 @@ async def test_errors_name_the_setup_scripts_and_redact_our_tokens(server: Scrip
 @pytest.mark.parametrize("answer", [{"auth": {}}, {"auth": None}, {}, [], b"not json"])
 async def test_a_login_without_a_token_is_an_error(server: ScriptedOpenBao, client: OpenBao, answer: Any) -> None:
     server.answer(f"POST {LOGIN}", 200, answer)
-    assert "without a token" in str(await refusal(client, server))
+    assert "returned no token" in str(await refusal(client, server))
 
 
 async def test_failure_to_revoke_the_token_is_only_logged(
@@ -395,7 +395,7 @@ async def test_unknown_ca_wrong_host_name_and_plain_http_are_refused(
         assert not error.untrusted, "another certificate of the authority's would not help"
         assert other_host.asked == []
     error = await refusal(client, server, bao=Bao(server=f"http://127.0.0.1:{server.port}"))
-    assert "not https://" in str(error)
+    assert "must use https://" in str(error)
     assert server.asked == []
 
 
@@ -429,8 +429,8 @@ async def test_refused_connection_and_unresponsive_server_fail_within_the_deadli
     server.delay = 20  # less than a request's own limit, so only the step's deadline can cause the error
     error = await refusal(client, server, until=soon(1))
     assert error.transient
-    assert "gave no answer" in str(error)
-    assert "no time left" in str(await refusal(client, server, until=soon(-1)))
+    assert "did not respond" in str(error)
+    assert "timed out before sending" in str(await refusal(client, server, until=soon(-1)))
 
 
 @pytest.mark.row("B03")
@@ -440,7 +440,7 @@ async def test_slowly_trickling_response_fails_at_the_deadline(server: ScriptedO
     server.drip = 0.4  # twenty seconds in all, less than a request's own limit
     error = await refusal(client, server, until=soon(1))
     assert error.transient
-    assert "gave no answer" in str(error)
+    assert "did not respond" in str(error)
 
 
 @pytest.mark.row("B03")
@@ -449,7 +449,7 @@ async def test_expired_client_certificate_is_reported_as_a_transient_error(
 ) -> None:
     ended = expired(server.ca)
     error = await refusal(client, server, pair={**server.pair, "tls.crt": ended[0], "tls.key": ended[1]})
-    assert "client certificate that has expired" in str(error) or "certificate expired" in str(error)
+    assert "client certificate, which has expired" in str(error) or "certificate expired" in str(error)
     assert error.transient, "cert-manager makes a new one, and each login reads it anew"
     assert server.asked == []
 
@@ -479,7 +479,7 @@ def test_tls_alert_about_the_certificate_does_not_name_the_seal(alert: str) -> N
 @pytest.mark.row("B03")
 async def test_response_over_1_mib_is_refused(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.answer(f"GET {ROLE}", 200, b"x" * (2 << 20))
-    assert "longer than 1 MiB" in str(await refusal(client, server))
+    assert "larger than 1 MiB" in str(await refusal(client, server))
 
 
 @pytest.mark.row("B03")

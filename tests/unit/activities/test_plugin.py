@@ -119,14 +119,17 @@ def printing(**output: object) -> Object:
 @pytest.mark.parametrize(
     ("fields", "words"),
     [
-        ({"args": ["-c", f"echo {TOKEN}; echo {TOKEN} >&2; exit 3"]}, "the login by sh failed (it exited with 3;"),
+        (
+            {"args": ["-c", f"echo {TOKEN}; echo {TOKEN} >&2; exit 3"]},
+            "authentication with sh failed (it exited with 3;",
+        ),
         ({"command": "./absent", "installHint": "Install\nit."}, "/absent failed (it is not installed: Install it.)"),
         ({"interactiveMode": "Always"}, "standard input is not a terminal"),
         ({"interactiveMode": "Sometimes"}, "exec.interactiveMode is not valid"),
         ({"env": [{"value": TOKEN}]}, "exec.env.0.name is not valid"),
         ({"command": "echo", "args": [TOKEN]}, "its output is not an ExecCredential"),
         (printing(status={}), "it returned no credentials"),
-        (printing(status={"clientKeyData": TOKEN}), "only one of certificate and key"),
+        (printing(status={"clientKeyData": TOKEN}), "a certificate or a key, but not both"),
         (printing(status={"token": TOKEN}, apiVersion="v0"), f"does not have the apiVersion {VERSION}"),
     ],
 )
@@ -143,7 +146,7 @@ async def test_login_plugin_times_out_if_no_person_is_there_to_answer_it(
     plugin: Plugin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(plugins, "UNATTENDED_SECONDS", 0.05)
-    with pytest.raises(plugins.PluginFailed, match="it did not end within"):
+    with pytest.raises(plugins.PluginFailed, match="it did not exit within"):
         await plugins.log_in(plugin.user(command="sleep", args=["600"])["exec"], None, Path(), person=False)
 
 

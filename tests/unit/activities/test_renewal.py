@@ -113,7 +113,7 @@ async def test_slow_login_renewal_times_out_a_programs_request_but_not_a_persons
     server.renewal_seconds = 1.5 * connection.REQUEST_SECONDS
     assert await server.client(person=True).server_version() == "v1"
     cluster = server.client()
-    with pytest.raises(ClusterError, match="timed out while the login was being renewed"):
+    with pytest.raises(ClusterError, match="timed out while the credentials were being renewed"):
         await cluster.server_version()
     assert await cluster.server_version() == "v1"
     assert server.renewals == 2, "one for each client"
@@ -170,7 +170,7 @@ async def test_an_idle_client_is_usable_again_once_it_has_the_new_ca(
         cluster = await connect_management(file)
         with pytest.raises(ClusterError):
             await cluster.server_version()
-        assert "its certificate is not accepted" in await cluster.why_unusable()
+        assert "certificate verification failed" in await cluster.why_unusable()
         file.write_text(json.dumps(config(server)))
         assert await cluster.why_unusable() == ""
         await cluster.why_unusable()

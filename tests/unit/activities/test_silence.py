@@ -92,7 +92,7 @@ async def test_token_is_reloaded_from_the_kubeconfig_after_a_rejection(tmp_path:
         valid = "third"
         with pytest.raises(ClusterError):
             await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
-        assert "does not accept our login" in cluster.connection.refused
+        assert "rejected the credentials" in cluster.connection.refused
         await cluster.close()
 
 

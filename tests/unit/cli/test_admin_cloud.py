@@ -46,20 +46,20 @@ def unquoted(password):
         *((unquoted(text), "single quotes") for text in ("&s3cret", "#s3cret", "{s3cret}", "[s3cret]")),
         (one(regions=[{"values": {"auth": AUTH}}]), "Invalid region entry"),
         ("clouds: [s3cret]", "does not have the structure"),
-        (one({"auth_url": "keystone:5000"}), "has no auth_url such as"),
+        (one({"auth_url": "keystone:5000"}), "needs an auth_url such as"),
         (one().replace("  ", "\xa0\xa0"), "line 2 contains a no-break space"),
         (one().replace(" password", "\xa0password"), "line 5 contains a no-break space"),
         (one().replace("password: ", "password:\u202f"), "line 5 contains a no-break space"),
         (one().replace(": ", ":\xa0"), "line 4 contains a no-break space"),
         (one({"username": None}), "set auth.username in clouds.yaml, or OS_USERNAME"),
-        (one({"password": None}), "has no password"),
+        (one({"password": None}), "no password is set"),
         (one({"system_scope": "all"}), "has a system scope"),
         (one({"application_credential_id": "a"}), "the application credential has no secret"),
-        (one(auth_type="v3oidcpassword"), "cannot use the auth_type v3oidcpassword"),
+        (one(auth_type="v3oidcpassword"), "auth_type v3oidcpassword is not supported"),
         (one(cert="client.pem"), "client certificate"),
-        (one(cacert="-----BEGIN CERTIFICATE-----\nAAAA\n"), "has to be the path of a file"),
+        (one(cacert="-----BEGIN CERTIFICATE-----\nAAAA\n"), "must be the path of a file"),
         (one(cacert="/no/such/file"), "the cacert /no/such/file cannot be read"),
-        (one(cacert=__file__), "has no certificate in PEM format"),
+        (one(cacert=__file__), "contains no PEM certificate"),
     ],
 )
 def test_unusable_settings_are_refused_with_the_cause_and_without_the_password(file, text, cause):
@@ -125,7 +125,7 @@ def test_the_ca_is_found_in_the_order_of_openstacksdk(file, tmp_path, monkeypatc
 
 def test_unknown_cloud_beside_an_openrc_advises_leaving_the_option_out(file, monkeypatch):
     monkeypatch.setenv("OS_AUTH_URL", AUTH["auth_url"])
-    with pytest.raises(NotDone, match="leave out --os-cloud"):
+    with pytest.raises(NotDone, match="omit --os-cloud"):
         config.load("admin")
 
 
@@ -134,8 +134,12 @@ def test_unknown_cloud_beside_an_openrc_advises_leaving_the_option_out(file, mon
     [
         ("root", "The request you have made requires authentication.", "in single quotes"),
         ("other", "The request you have made requires authentication.", "by OS_USERNAME. Unset the OS_* variables"),
-        ("root", "The password s3cret is expired.", "Keystone answers: The password … is expired."),
-        ("root", "an unsupported method", "`[auth] methods` in keystone.conf. Keystone answers: an unsupported method"),
+        ("root", "The password s3cret is expired.", "Keystone responded: The password … is expired."),
+        (
+            "root",
+            "an unsupported method",
+            "`[auth] methods` in keystone.conf. Keystone responded: an unsupported method",
+        ),
     ],
 )
 async def test_refused_login_names_its_cause(file, monkeypatch, user, answer, ending):

@@ -57,7 +57,9 @@ async def test_wait_does_not_repeat_a_common_obstacle_for_each_order(monkeypatch
     assert ["no consent" in line for line in late.value.lines] == [True, False, False, False]
 
 
-@pytest.mark.parametrize(("namespace", "advice"), [("", "Use -n"), ("shpo", "in namespace shpo. Check its name")])
+@pytest.mark.parametrize(
+    ("namespace", "advice"), [("", "Use -n"), ("shpo", "in namespace shpo. Check the namespace name")]
+)
 def test_forbidden_list_asks_for_a_namespace_only_if_none_was_given(capsys, namespace, advice):
     forbidden = Unread(cluster="management", what="keystoneusers", error="403", forbidden=True)
     selecting.report_unread(Listed(unread=(forbidden,), answered=False), Selection(namespace=namespace), settings())

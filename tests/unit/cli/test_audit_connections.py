@@ -180,7 +180,7 @@ async def test_renewed_ca_is_reported_for_every_connection(renewed):
 @pytest.mark.parametrize(
     ("before", "after", "reported"),
     [
-        (VERIFIED, {}, "the setup would turn verification off"),
+        (VERIFIED, {}, "the setup would disable verification"),
         ({}, {"mode": "require"}, "lacks tls=skip-verify"),
         ({}, {"mode": "disabled"}, "the ControlPlane disables TLS"),
     ],
@@ -263,8 +263,11 @@ async def test_command_reaches_the_same_cluster_and_openbao_namespace_as_the_aud
 @pytest.mark.parametrize(
     ("change", "reason"),
     [
-        ({"errors": {PRIMARY: Forbidden()}}, "the token may not read database/mariadb/config/keystone-dbs."),
-        ({"errors": {f"{PRIMARY}.1": Forbidden()}}, "the token may not read database/mariadb/config/keystone-dbs.1"),
+        ({"errors": {PRIMARY: Forbidden()}}, "the token is not allowed to read database/mariadb/config/keystone-dbs."),
+        (
+            {"errors": {f"{PRIMARY}.1": Forbidden()}},
+            "the token is not allowed to read database/mariadb/config/keystone-dbs.1",
+        ),
         ({"errors": {PRIMARY: VaultDown()}}, "cannot be read (VaultDown)"),
         ({"errors": {"maria": ClusterError("get mariadbs", 403, "Forbidden", "")}}, "get mariadbs: 403"),
         ({"mariadb": None}, "MariaDB dbs/maria does not exist"),

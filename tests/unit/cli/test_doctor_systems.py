@@ -50,9 +50,9 @@ def test_korc_without_roles_has_its_own_warning_and_the_unneeded_systems_share_o
     diagnosis = Diagnosis(healthy=True, checks=systems.checks(systems.OPTIONAL - {kinds.KORC_KEYSTONE_GROUP}, []))
     print_report(Console(width=200), diagnosis)
     roles, remedy, optional, _, counts = capsys.readouterr().out.splitlines()
-    assert "no ordered login can work" in roles
+    assert "ordered users and credentials cannot access any project" in roles
     assert "v3.0-pre1" in remedy
-    assert "no order needs: External Secrets, cert-manager, mariadb-operator, RabbitMQ" in optional
+    assert "(no order needs them): External Secrets, cert-manager, mariadb-operator, RabbitMQ" in optional
     assert counts.startswith("0 fail, 2 warn")
 
     print_report(Console(width=200), diagnosis, everything=True)

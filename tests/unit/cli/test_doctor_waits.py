@@ -13,7 +13,10 @@ from workflows.api.requests import ROTATE
 from workflows.registry import REGISTRY
 from workflows.run.state import Rotated
 
-FROZEN = "these orders lack their plane's consent and are frozen, so nothing is created, rotated or repaired:"
+FROZEN = (
+    "some orders are frozen, because their ControlPlane does not allow them."
+    " Nothing is created, rotated or repaired for:"
+)
 REFUSED = 'Get "https://keystone/v3/users/1": dial tcp 10.0.0.1:5000: connect: connection refused'
 
 
@@ -35,8 +38,8 @@ def warnings(*, declared=1, request="", reason="WaitingForUser", message=""):
         ({"request": "another-uid/1"}, ""),
         ({"request": "uid/1"}, "a requested rotation has not replaced the credential of"),
         ({"declared": 2}, "a requested rotation has not replaced the credential of"),
-        ({"message": REFUSED}, "Keystone does not answer K-ORC's requests for"),
-        ({"message": "but got 503 instead"}, "Keystone does not answer K-ORC's requests for"),
+        ({"message": REFUSED}, "Keystone is not responding to K-ORC's requests for"),
+        ({"message": "but got 503 instead"}, "Keystone is not responding to K-ORC's requests for"),
         ({"message": "but got 400 instead"}, ""),
         ({"reason": "NamespaceNotAssigned"}, FROZEN),
         ({"reason": "AccessRevoked"}, ""),
@@ -48,8 +51,8 @@ def test_doctor_warns_about_orders_that_wait_for_keystone_or_a_rotation(state, w
 
 def test_failed_step_is_reported_with_its_own_cause_and_not_blamed_on_keystone():
     warning = warnings(message=REFUSED, reason="UserError")
-    assert warning.startswith("these orders fail")
-    assert warning.endswith(f"KeystoneUser:team-a/analyst. The first reads UserError: {REFUSED}")
+    assert warning.startswith("these orders are failing")
+    assert warning.endswith(f"KeystoneUser:team-a/analyst. The first one reports UserError: {REFUSED}")
 
 
 @pytest.mark.parametrize(
@@ -101,7 +104,7 @@ def placed(kind, age, *, reported=None, **metadata):
 def test_installation_is_not_blamed_while_a_new_order_may_wait_for_its_turn(kind, age, is_blamed):
     order = placed(kind, age)
     assert (order.needs_run or order in missed_turn([order])) == is_blamed
-    assert ("does not run" in order.cause) == is_blamed
+    assert ("is not running" in order.cause) == is_blamed
 
 
 @pytest.mark.parametrize(

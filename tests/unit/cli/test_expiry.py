@@ -63,9 +63,9 @@ async def test_doctor_names_expiring_and_expired_credentials_with_the_earliest_f
         expiring_in(3 * HOUR, name="ready"),
         expiring_in(-HOUR, FROZEN, "late"),
     )
-    assert f"replaced: {KIND.name}:team-a/ready, {KIND.name}:team-a/frozen. The first expires at" in soon.text
+    assert f"replaced: {KIND.name}:team-a/ready, {KIND.name}:team-a/frozen. The first one expires at" in soon.text
     assert soon.remedy == f"c5c3-orders explain {KIND.name}:team-a/ready"
-    assert f"have expired: {KIND.name}:team-a/late. The first expired at" in expired.text
+    assert f"have expired: {KIND.name}:team-a/late. The first one expired at" in expired.text
 
 
 @pytest.mark.parametrize(

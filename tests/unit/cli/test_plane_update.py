@@ -151,10 +151,10 @@ def test_new_ca_is_stored_without_a_private_key_from_the_same_file(site, tmp_pat
         ("--credential", {"admin": replace(ADMIN, project_domain="Staff")}, 1, "is in domain 'Staff'"),
         ("--auth-url identity:5000", {}, 1, "--auth-url is not a URL"),
         (f"--auth-url {NEW_URL}", {}, 1, "has no clouds.yaml with an auth_url"),
-        (f"--credential --cacert {__file__}", {}, 1, "has no certificate"),
+        (f"--credential --cacert {__file__}", {}, 1, "contains no PEM certificate"),
         (f"--credential --auth-url {NEW_URL} --dry-run", {}, 0, "updated authURL, passwordSecretRef (dry run)"),
         ("--os-cloud admin", {}, 2, "needs --credential"),
-        ("", {}, 2, "Name what to change"),
+        ("", {}, 2, "Specify what to change"),
     ],
 )
 def test_mistake_or_dry_run_changes_nothing(site, words, change, code, output):

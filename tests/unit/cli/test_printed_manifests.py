@@ -66,7 +66,7 @@ def test_install_leaves_out_a_definition_of_planes_only_if_the_cluster_has_a_for
     schema = {"openAPIV3Schema": {"description": "ControlPlane is the Schema for the controlplanes API."}}
     cluster["controlplanes.c5c3.io"] = {"spec": {"versions": [{"schema": schema}]}}
     objects, warnings = printed("install --serve my-cloud")
-    assert (name in objects, "CobaltCore's definition" in warnings) == (False, True)
+    assert (name in objects, "already has the one from CobaltCore" in warnings) == (False, True)
 
 
 def test_install_puts_the_products_objects_into_the_given_namespace():
@@ -123,7 +123,7 @@ def test_team_on_an_existing_project_keeps_keystones_names_and_gives_groups_the_
         (f"{TEAM} --project-domain corp", "--existing"),
         (f"{TEAM} --existing --description x", "--description"),
         (f"{TEAM} --project {'p' * 65}", "--project"),
-        (f"{TEAM} --existing --deletion-policy Delete", "always stays"),
+        (f"{TEAM} --existing --deletion-policy Delete", "is never deleted"),
         (f"{TEAM} --deletion-policy Keep", "--deletion-policy"),
         (f"{TEAM} --role a_b --role a.b", "--role"),
         (f"new team {'b' * 55} --plane my-cloud/mine", "shorter NAME"),
@@ -214,10 +214,10 @@ def test_url_is_printed_in_the_form_that_the_definition_admits(given, url):
     ("words", "cause"),
     [
         (f"{SERVICE} --type identity", "Keystone's own"),
-        (f"{SERVICE} --type Image", "lower-case"),
+        (f"{SERVICE} --type Image", "lowercase"),
         (f"{WITHOUT_URL} --url image.example.com", "http[s]://HOST"),
         (f"{WITHOUT_URL} --url http://", "http[s]://HOST"),
-        (f"{WITHOUT_URL} --url https://me:hunter2@example.com", "without a login"),
+        (f"{WITHOUT_URL} --url https://me:hunter2@example.com", "without spaces or credentials"),
         (f"{WITHOUT_URL} --url https://example.com:92920", "65535"),
         (f"{WITHOUT_URL} --url https://example.com/a%20b", "escapes"),
         (f"{WITHOUT_URL} --url https://example.com/$(project)s", "placeholders"),

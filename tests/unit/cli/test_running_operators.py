@@ -47,7 +47,7 @@ async def after_restore(story, *, dry_run=False):
 @story_test
 async def test_doctor_warns_of_korcs_drift_detection(story, container, warns):
     await deploy_korc(story, **container)
-    assert any("gives ended access back" in check.text for check in await versions.of_workloads(story.admin)) == warns
+    assert any("restores revoked access" in check.text for check in await versions.of_workloads(story.admin)) == warns
 
 
 @pytest.mark.parametrize(("replicas", "pods"), [(1, 0), (0, 1)])
@@ -67,7 +67,7 @@ async def test_after_restore_refuses_beside_an_installation_in_another_namespace
     running = asyncio.create_task(after_restore(story))
     await asyncio.sleep(2)
     await story.admin.patch(LEASE, *meta.values(), {"spec": {"renewTime": "later"}})
-    with pytest.raises(NotDone, match="renews the Lease elsewhere/"):
+    with pytest.raises(NotDone, match="is renewing the Lease elsewhere/"):
         await running
 
 

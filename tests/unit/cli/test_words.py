@@ -72,7 +72,7 @@ def test_list_row_shows_the_reason_that_keeps_an_order_from_being_ready() -> Non
     assert order(("ProjectReady", "False", "Waiting", ""), ("Ready", "False", "Paused", "")).reason == "Paused"
     unseen = order()
     assert (unseen.ready, unseen.reason) == (False, "-")
-    assert "c5c3-orders does not run" in unseen.message
+    assert "the operator is not running" in unseen.message
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,7 @@ def test_child_states_are_shown_with_their_controllers_messages() -> None:
 
     assert state(KORC_PROJECT, status={**status("Available", "True"), "id": "abc"}) == ("ready", "")
     assert state(KORC_PROJECT, status=status("Available", "True", generation=1)) == ("waiting", "words")
-    assert state(KORC_PROJECT) == ("waiting", "K-ORC has not reported on it yet")
+    assert state(KORC_PROJECT) == ("waiting", "K-ORC has not reported a status yet")
     stopped = status("Progressing", "False", "UnrecoverableError", "no such domain")
     assert state(KORC_PROJECT, status=stopped) == ("failed", "no such domain")
     assert state(EXTERNAL_SECRET, status=status("Ready", "False", message="sealed")) == ("waiting", "sealed")
@@ -130,7 +130,7 @@ def test_child_states_are_shown_with_their_controllers_messages() -> None:
     assert state(LEASE, spec={"holderIdentity": "me"}) == ("there", "held by me")
     going = {"deletionTimestamp": "2026-01-01T11:59:00Z", "finalizers": ["k-orc/project"]}
     assert state(KORC_PROJECT, meta=going)[0] == "deleting"
-    assert "held by k-orc/project" in state(KORC_PROJECT, meta=going)[1]
+    assert "finalizers: k-orc/project" in state(KORC_PROJECT, meta=going)[1]
 
 
 @pytest.mark.parametrize("kind", ["keystoneproject", "keystoneservice", "mariadbdatabase"])
@@ -226,7 +226,7 @@ async def passes(name: str) -> list[runs.Reconciliation]:
 async def test_reconciliations_are_parsed_from_stored_histories() -> None:
     """Uses the stored histories of the replay tests."""
     (first, *_) = await passes("becomes-ready-1")
-    assert "the run's start" in first.causes
+    assert "workflow start" in first.causes
     assert first.steps[0].name == "admit"
     every = [step for one in await passes("is-frozen-and-troubled-1") for step in one.steps]
     assert {"admit", "report", "settle"} <= {step.name for step in every}
@@ -235,7 +235,7 @@ async def test_reconciliations_are_parsed_from_stored_histories() -> None:
     assert any("NamespaceNotAssigned" in step.outcome for step in every if step.name == "admit")
     torn = [step for one in await passes("is-deleted-2") for step in one.steps]
     assert torn[0].name == "examine"
-    assert any(step.outcome.startswith("left: ") for step in torn)
+    assert any(step.outcome.startswith("remaining: ") for step in torn)
     for file in HISTORIES.glob("*.json"):
         found = await passes(file.stem)
         assert found or "activityTaskScheduled" not in file.read_text(), (
@@ -339,7 +339,7 @@ def test_flags_override_the_environment_and_a_bad_flag_is_a_usage_error(monkeypa
         "http://ui:8233/namespaces/other/workflows/KeystoneProject%3Aa%2Fb%40c/r/timeline"
     )
     ran = CliRunner().invoke(main, ["list", "--temporal-address", "nonsense"])
-    assert (ran.exit_code, "C5C3_TEMPORAL_ADDRESS 'nonsense' cannot be used" in ran.stderr) == (2, True)
+    assert (ran.exit_code, "C5C3_TEMPORAL_ADDRESS 'nonsense' is invalid" in ran.stderr) == (2, True)
 
 
 async def test_a_kubeconfig_is_found_as_kubectl_finds_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

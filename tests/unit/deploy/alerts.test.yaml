@@ -11,8 +11,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: &worker_not_polling
-              summary: No worker serves orders.
-              description: For three minutes no scraped worker was listed by Temporal as polling. Orders keep what they have; nothing new is provisioned, repaired or taken back until one is.
+              summary: No c5c3-orders worker is polling Temporal.
+              description: For three minutes, no scraped worker has been polling Temporal for tasks. Existing resources are kept, but nothing is provisioned, repaired, rotated or deleted until a worker is available.
               runbook_url: docs/runbook.md#c5c3workernotpolling
       - {eval_time: 2m, alertname: C5C3WorkerNotPolling, exp_alerts: []}
       - eval_time: 4m
@@ -20,8 +20,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: &no_active_watcher
-              summary: No watcher is active.
-              description: For three minutes no watcher held the Lease. Changes of orders and their dependencies are not received; they are picked up when a watcher is back.
+              summary: No c5c3-orders watcher is active.
+              description: No watcher has held the leader election Lease for three minutes. Changes to orders and their dependencies are not detected until a watcher is active again.
               runbook_url: docs/runbook.md#c5c3noactivewatcher
       - {eval_time: 2m, alertname: C5C3NoActiveWatcher, exp_alerts: []}
 
@@ -104,7 +104,7 @@ tests:
           - exp_labels: {severity: warning, kind: KeystoneApplicationCredential, reason: CredentialFailed}
             exp_annotations:
               summary: A KeystoneApplicationCredential has not been Ready for 37m 0s (CredentialFailed).
-              description: The first order of this kind and reason has waited for longer than half an hour.
+              description: At least one order of this kind with this reason has not been Ready for more than 30 minutes.
               runbook_url: docs/runbook.md#c5c3orderstuck
 
   - name: other mistakes of tenants raise no alert
@@ -131,7 +131,7 @@ tests:
           - exp_labels: {severity: warning, kind: RabbitMQVhost, reason: WaitingForUser}
             exp_annotations:
               summary: A RabbitMQVhost has not been Ready for 37m 0s (WaitingForUser).
-              description: The first order of this kind and reason has waited for longer than half an hour.
+              description: At least one order of this kind with this reason has not been Ready for more than 30 minutes.
               runbook_url: docs/runbook.md#c5c3orderstuck
 
   - name: rotations that do not happen
@@ -147,26 +147,26 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, kind: KeystoneApplicationCredential}
             exp_annotations:
-              summary: A KeystoneApplicationCredential cannot get its next credential.
-              description: The delivered credential works until it expires, which can be within its grace period.
+              summary: Credential rotation is failing for a KeystoneApplicationCredential.
+              description: The credential in the Secret keeps working until it expires, which can happen within the order's grace period.
               runbook_url: docs/runbook.md#c5c3rotationfailing
           - exp_labels: {severity: critical, kind: KeystoneUser}
             exp_annotations:
-              summary: A KeystoneUser cannot get its next credential.
-              description: The delivered credential works until it expires, which can be within its grace period.
+              summary: Credential rotation is failing for a KeystoneUser.
+              description: The credential in the Secret keeps working until it expires, which can happen within the order's grace period.
               runbook_url: docs/runbook.md#c5c3rotationfailing
           - exp_labels: {severity: critical, kind: KeystoneService}
             exp_annotations:
-              summary: A KeystoneService cannot get its next credential.
-              description: The delivered credential works until it expires, which can be within its grace period.
+              summary: Credential rotation is failing for a KeystoneService.
+              description: The credential in the Secret keeps working until it expires, which can happen within the order's grace period.
               runbook_url: docs/runbook.md#c5c3rotationfailing
       - eval_time: 6m
         alertname: C5C3RotationDelayed
         exp_alerts:
           - exp_labels: {severity: warning, kind: KeystoneUser}
             exp_annotations:
-              summary: The rotation of a Ready KeystoneUser has been due for 2d 2h 0m 0s.
-              description: Its credential works, and the order names what the rotation waits for.
+              summary: The rotation of a Ready KeystoneUser is overdue by 2d 2h 0m 0s.
+              description: The current credential still works. The order's status shows what the rotation is waiting for.
               runbook_url: docs/runbook.md#c5c3rotationdelayed
 
   # The series are those of tests/unit/watcher/test_statistics.py: the frozen order's credential expires after three hours.
@@ -184,7 +184,7 @@ tests:
           - exp_labels: {severity: critical, kind: KeystoneApplicationCredential, reason: NamespaceNotAssigned}
             exp_annotations:
               summary: The credentials of 1 KeystoneApplicationCredential orders expire soon or have expired (NamespaceNotAssigned).
-              description: They have not been replaced, so the workloads that use them lose access. `c5c3-orders doctor` lists the orders.
+              description: The credentials have not been rotated, so the workloads that use them lose access when they expire. Run `c5c3-orders doctor` to list the affected orders.
               runbook_url: docs/runbook.md#c5c3credentialexpiring
       - {eval_time: 195m, alertname: C5C3CredentialExpiring, exp_alerts: *frozen_credential_expiring}
 
@@ -201,12 +201,12 @@ tests:
           - exp_labels: {severity: critical, kind: KeystoneService, reason: AllReady}
             exp_annotations:
               summary: The credentials of 2 KeystoneService orders expire soon or have expired (AllReady).
-              description: They have not been replaced, so the workloads that use them lose access. `c5c3-orders doctor` lists the orders.
+              description: The credentials have not been rotated, so the workloads that use them lose access when they expire. Run `c5c3-orders doctor` to list the affected orders.
               runbook_url: docs/runbook.md#c5c3credentialexpiring
           - exp_labels: {severity: critical, kind: MariaDBDatabase, reason: Paused}
             exp_annotations:
               summary: The credentials of 3 MariaDBDatabase orders expire soon or have expired (Paused).
-              description: They have not been replaced, so the workloads that use them lose access. `c5c3-orders doctor` lists the orders.
+              description: The credentials have not been rotated, so the workloads that use them lose access when they expire. Run `c5c3-orders doctor` to list the affected orders.
               runbook_url: docs/runbook.md#c5c3credentialexpiring
 
   - name: all is ill
@@ -234,8 +234,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: Temporal accepts no signals.
-              description: A signal for an order has waited 4m 0s for Temporal to take it. It is kept and tried again; orders are not served meanwhile.
+              summary: Temporal is not accepting signals from the watcher.
+              description: A signal to an order's workflow has been pending for 4m 0s. The watcher keeps retrying, but changes to orders are not reconciled until Temporal accepts the signals.
               runbook_url: docs/runbook.md#c5c3ringsnottaken
       - {eval_time: 2m, alertname: C5C3RingsNotTaken, exp_alerts: []}
       - eval_time: 6m
@@ -243,8 +243,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: edge-1, kind: Secret}
             exp_annotations:
-              summary: Changes of Secret on cluster edge-1 are not received.
-              description: The stream has been silent for 6m 0s; a healthy one receives an event every minute.
+              summary: The watch on Secret in cluster edge-1 is not receiving events.
+              description: The last event arrived 6m 0s ago. A healthy watch receives an event every minute.
               runbook_url: docs/runbook.md#c5c3streamstale
       - {eval_time: 4m, alertname: C5C3StreamStale, exp_alerts: []}
       - eval_time: 6m
@@ -252,8 +252,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: edge-1}
             exp_annotations:
-              summary: The registration of cluster edge-1 cannot be used.
-              description: No order on that cluster is watched. The watcher's log names the problem with the Secret.
+              summary: The Secret that registers target cluster edge-1 cannot be used.
+              description: Orders on this cluster are not being watched. Check the watcher's log for the problem with the Secret.
               runbook_url: docs/runbook.md#c5c3targetclusterunusable
       - {eval_time: 4m, alertname: C5C3TargetClusterUnusable, exp_alerts: []}
       - eval_time: 6m
@@ -261,8 +261,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: edge-3, served_as: edge-2}
             exp_annotations:
-              summary: Clusters edge-3 and edge-2 are the same one.
-              description: 4 orders are listed under both names. They are served under the name of the older registration, edge-2.
+              summary: The same cluster is registered as both edge-3 and edge-2.
+              description: 4 orders are listed under both names. They are reconciled under the name of the older registration, edge-2.
               runbook_url: docs/runbook.md#c5c3clusterregisteredtwice
       - {eval_time: 4m, alertname: C5C3ClusterRegisteredTwice, exp_alerts: []}
       - eval_time: 37m
@@ -271,7 +271,7 @@ tests:
           - exp_labels: {severity: warning, kind: KeystoneProject, reason: WaitingForProject}
             exp_annotations:
               summary: A KeystoneProject has not been Ready for 37m 0s (WaitingForProject).
-              description: The first order of this kind and reason has waited for longer than half an hour.
+              description: At least one order of this kind with this reason has not been Ready for more than 30 minutes.
               runbook_url: docs/runbook.md#c5c3orderstuck
       - {eval_time: 34m, alertname: C5C3OrderStuck, exp_alerts: []}
       - eval_time: 37m
@@ -279,16 +279,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, kind: MariaDBDatabase}
             exp_annotations:
-              summary: A deleted MariaDBDatabase has been there for 37m 0s.
-              description: Its finalizer waits until nothing of it is left. One that other orders hold by naming it is not meant here.
+              summary: A MariaDBDatabase has been stuck in deletion for 37m 0s.
+              description: The finalizer keeps the order until its teardown is complete. This alert ignores deletions that are blocked because other orders still reference the order.
               runbook_url: docs/runbook.md#c5c3teardownstuck
       - eval_time: 6m
         alertname: C5C3CredentialRefreshOverdue
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: 3 database credentials were not refreshed for 26 hours.
-              description: A credential expires 48 hours after it was fetched. Its application then loses the database.
+              summary: 3 database credentials have not been rotated for 26 hours.
+              description: A database credential expires 48 hours after it is issued. The application then loses access to its database.
               runbook_url: docs/runbook.md#c5c3credentialrefreshoverdue
       - {eval_time: 34m, alertname: C5C3TeardownStuck, exp_alerts: []}
       - eval_time: 16m
@@ -296,8 +296,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, kind: User}
             exp_annotations:
-              summary: 2 User objects name an order that is gone.
-              description: No teardown will remove them. Their resources in Keystone, OpenBao or MariaDB remain, untracked.
+              summary: 2 User objects belong to an order that no longer exists.
+              description: The operator will not remove these orphaned objects. Their resources remain in Keystone, OpenBao or MariaDB with no order to track them.
               runbook_url: docs/runbook.md#c5c3childrenwithoutorder
       - {eval_time: 14m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
       - eval_time: 8m
@@ -305,8 +305,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: &openbao
-              summary: OpenBao does not answer.
-              description: For five minutes every request of ours to OpenBao has failed, or a plane's secret store is not ready. New database credentials and passwords are not issued or delivered; those that are out there work until they end.
+              summary: OpenBao is unreachable, or a secret store is not ready.
+              description: For five minutes, every request from the operator to OpenBao has failed, or a ControlPlane's secret store has been missing or not ready. New database credentials and passwords are not issued or delivered. Existing credentials keep working until they expire.
               runbook_url: docs/runbook.md#c5c3openbaounreachable
       - {eval_time: 4m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
       - eval_time: 20m
@@ -314,16 +314,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, kind: MariaDBDatabase}
             exp_annotations:
-              summary: 50% of the reconciliations of MariaDBDatabases end in an error.
-              description: A reconciliation ends in an error when a step still fails after its retries.
+              summary: 50% of MariaDBDatabase reconciliations are failing.
+              description: A reconciliation counts as failed when one of its steps still returns an error after all retries.
               runbook_url: docs/runbook.md#c5c3errorratehigh
       - eval_time: 20m
         alertname: C5C3RunsFailing
         exp_alerts:
           - exp_labels: {severity: warning, workflow_type: KeystoneProjectTeardown}
             exp_annotations:
-              summary: Runs of KeystoneProjectTeardown fail.
-              description: A run that fails comes back clean by itself; one that does so again and again is a defect, or an upgrade that changed the order of steps.
+              summary: KeystoneProjectTeardown workflows are failing.
+              description: A failed workflow restarts automatically from a clean state. Repeated failures indicate a bug, or an upgrade that changed the sequence of workflow steps.
               runbook_url: docs/runbook.md#c5c3runsfailing
 
   - name: a store that is not ready
@@ -347,7 +347,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, kind: RabbitMQVhost}
             exp_annotations:
-              summary: Clients of 2 RabbitMQVhost orders still use a replaced password.
-              description: The old user is kept after its grace period, because deleting it would cut these clients off.
+              summary: Clients of 2 RabbitMQVhost orders are still using a previous password.
+              description: The previous RabbitMQ user is kept past its grace period, because deleting it would disconnect these clients.
               runbook_url: docs/runbook.md#c5c3replaceduserinuse
       - {eval_time: 75m, alertname: C5C3ReplacedUserInUse, exp_alerts: []}

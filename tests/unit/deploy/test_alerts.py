@@ -36,5 +36,5 @@ async def test_each_alert_passes_promtool_tests_for_firing_and_for_not_firing(tm
 async def test_promtool_test_fails_for_a_rule_that_never_fires(tmp_path: Path) -> None:
     shutil.copy(UNIT, tmp_path)
     (tmp_path / ALERTS.name).write_text(ALERTS.read_text().replace("> 1800", "> 18000"))
-    with pytest.raises(PartError, match="failed with 1"):
+    with pytest.raises(PartError, match="failed with exit code 1"):
         await promtool("test", "rules", tmp_path / UNIT.name)

@@ -192,7 +192,7 @@ def test_mount_of_another_type_is_refused(connection: Connection) -> None:
     client.sys.disable_secrets_engine("barbican")
     client.sys.enable_secrets_engine("transit", path="barbican")
     try:
-        with pytest.raises(BootstrapError, match="barbican is mounted as transit, wanted kv"):
+        with pytest.raises(BootstrapError, match="barbican is mounted as transit, expected kv"):
             Bootstrap(connection).secret_engines()
     finally:
         client.sys.disable_secrets_engine("barbican")
@@ -205,14 +205,16 @@ def test_client_without_a_certificate_is_refused(connection: Connection) -> None
 
 def test_wrong_token_gives_a_one_line_error_without_the_token(connection: Connection) -> None:
     wrong = Connection(connection.url, connection.verify, connection.cert, "s.wrongtoken")
-    with pytest.raises(BootstrapError, match=r"OpenBao refused sys/mounts: .*permission denied") as caught:
+    with pytest.raises(
+        BootstrapError, match=r"OpenBao rejected the request for sys/mounts: .*permission denied"
+    ) as caught:
         Bootstrap(wrong).secret_engines()
     assert "s.wrongtoken" not in str(caught.value)
 
 
 def test_unreachable_server_gives_a_one_line_error(connection: Connection, tmp_path: Path) -> None:
     nowhere = Connection("https://127.0.0.1:1", connection.verify, connection.cert, "x")
-    with pytest.raises(BootstrapError, match="cannot be asked about sys/mounts"):
+    with pytest.raises(BootstrapError, match="request for sys/mounts failed"):
         Bootstrap(nowhere).secret_engines()
 
 

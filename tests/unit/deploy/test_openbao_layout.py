@@ -90,7 +90,7 @@ def test_auth_roles_have_the_expected_names_service_accounts_and_ttls() -> None:
 
 
 def test_operators_role_cannot_be_bound_to_all_namespaces() -> None:
-    with pytest.raises(ValueError, match="never to"):
+    with pytest.raises(ValueError, match=r"\* is not allowed"):
         layout.roles(operator_namespace="*")
 
 

@@ -78,7 +78,8 @@ def test_chart_with_broken_symlinks_is_refused_with_a_remedy(
         link.unlink()
         if as_text:
             link.write_text(str(target))
-    assert "Install the packaged chart that `make dist`" in helm.refusal("template", copy, values=FULL[chart])
+    error = helm.refusal("template", copy, values=FULL[chart])
+    assert "Install the packaged chart instead. To build it, run `make dist`" in error
 
 
 @pytest.mark.parametrize("missing", ["files/alerts.yaml", "files/dashboard.json", "files/rights.yaml", "files/crds"])

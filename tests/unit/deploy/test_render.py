@@ -467,10 +467,13 @@ WRONG = {
         {**STANDALONE, "worker": {"versioning": {"deploymentName": "d", "buildId": "b1"}}},
         "worker.versioning is only for an external Temporal",
     ),
-    "one pod without a Lease": ({**STANDALONE, "leaderElection": {"enabled": False}}, "always takes the Lease"),
+    "one pod without a Lease": (
+        {**STANDALONE, "leaderElection": {"enabled": False}},
+        "Leader election cannot be disabled",
+    ),
     "a common label that selects": ({"commonLabels": {"app.kubernetes.io/component": "x"}}, "'not' failed"),
     "no image": ({"image": {"repository": ""}}, "Set image.repository"),
-    "half a version": ({"worker": {"versioning": {"buildId": "b1"}}}, "belong together: set both or neither"),
+    "half a version": ({"worker": {"versioning": {"buildId": "b1"}}}, "must be used together: set both or neither"),
     "nothing at all": ({"worker": {"versioning": None}}, "missing property 'versioning'"),
     "a label that selects": (
         {"worker": {"podLabels": {"app.kubernetes.io/name": "x"}}},
@@ -478,10 +481,10 @@ WRONG = {
     ),
     "two operators for planes": (
         {"planes": {"serve": ["my-cloud"]}, "worker": {"settings": {"serveBesideReference": True}}},
-        "exclude each other",
+        "mutually exclusive",
     ),
     "stores without planes": ({"planes": {"openBaoURL": "https://openbao:8200"}}, "set planes.serve too"),
-    "half a key": ({"encryption": {"secretName": "keys"}}, "belong together: set both or neither"),
+    "half a key": ({"encryption": {"secretName": "keys"}}, "must be used together: set both or neither"),
 }
 
 

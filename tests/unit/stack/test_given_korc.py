@@ -55,7 +55,7 @@ async def test_instance_keeps_its_korc_without_the_settings_until_it_is_forgotte
     assert given_korc(stack.open_stack("other")) is None
 
     program.unlink()
-    with pytest.raises(PartError, match=r"has run another K-ORC.*--forget INSTANCE=mine"):
+    with pytest.raises(PartError, match=r"uses a custom K-ORC.*--forget INSTANCE=mine"):
         await stack.up("mine", parts=())
     await stack.down("mine", forget=True)
     assert given_korc(stack.open_stack("mine")) is None
@@ -66,10 +66,10 @@ async def test_instance_keeps_its_korc_without_the_settings_until_it_is_forgotte
     [
         ({"KORC": ""}, "", "set both"),
         ({"KORC_CRDS": ""}, "", "set both"),
-        ({"KORC": "."}, "", "no executable file"),
+        ({"KORC": "."}, "", "not an executable file"),
         ({"KORC_CRDS": "absent.yaml"}, "", "cannot be read"),
         ({}, "{{", "cannot be read"),
-        ({}, "Not Found", "has no CRD of K-ORC"),
+        ({}, "Not Found", "contains no K-ORC CRDs"),
     ],
 )
 def test_unusable_setting_is_refused_with_its_cause(manifest, monkeypatch, settings, text, cause):

@@ -278,14 +278,14 @@ def test_unreachable_module_proxy_gives_an_error_with_a_remedy() -> None:
         "building etcd", ['Get "https://modules.example/x": dial tcp: lookup modules.example: no such host']
     )
     assert "GOPROXY" in text
-    assert text.endswith("run this again: it goes on from here")
+    assert text.endswith("run this again to resume")
 
 
 async def test_an_error_in_the_json_of_go_is_quoted_as_text(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fake_go(tmp_path, monkeypatch, "0")
     answer = r"""mod) printf %s '{"Error": "Get \"m\": dial tcp"}'; exit 1 ;;"""
     (tmp_path / "bin" / "go").write_text(FAKE_GO.replace("esac", f"{answer}\nesac"))
-    with pytest.raises(PartError, match='downloading m failed: Get "m": dial tcp; connect this machine'):
+    with pytest.raises(PartError, match='downloading m failed: Get "m": dial tcp; check the connection'):
         await programs.module_folder(tmp_path, "operators", "m")
 
 

@@ -146,14 +146,14 @@ async def test_taken_port_gives_an_error_with_a_remedy(parts: Parts) -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", port))
         other.listen()
-        with pytest.raises(PartError, match=rf"a: port {port} \(a\) is taken by .*--forget"):
+        with pytest.raises(PartError, match=rf"a: port {port} \(a\) is in use by .*--forget"):
             await stack.up("t")
 
 
 async def test_error_of_a_process_that_dies_quotes_its_last_output(parts: Parts) -> None:
     parts.are(Fake("a", code="print('first'); raise SystemExit('no such database')"), Fake("b", "a"))
     seen: list[tuple[str, str]] = []
-    with pytest.raises(PartError, match=r"(?s)a: ended while it started.*no such database"):
+    with pytest.raises(PartError, match=r"(?s)a: exited during startup.*no such database"):
         await stack.up("t", progress=lambda part, state, detail: seen.append((part, state)))
     assert ("a", "failed") in seen
     assert ("b", "failed") not in seen
@@ -178,7 +178,7 @@ async def test_process_that_never_becomes_ready_times_out_with_its_last_output(p
     silent = Silent("a", code="import time; print('thinking', flush=True); time.sleep(60)")
     silent.patience = 0.5
     parts.are(silent)
-    with pytest.raises(PartError, match=r"(?s)did not answer within.*thinking"):
+    with pytest.raises(PartError, match=r"(?s)did not respond within.*thinking"):
         await stack.up("t")
 
 
@@ -208,7 +208,7 @@ async def test_deferred_parts_prepare_at_once_but_start_after_all_other_parts(pa
 async def test_failure_of_a_deferred_part_is_raised_when_awaited_and_stops_no_other_part(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("y", later=True, code="raise SystemExit('bad')"), Fake("z", later=True))
     await stack.up("t")
-    with pytest.raises(PartError, match="y: ended"):
+    with pytest.raises(PartError, match="y: exited"):
         await stack.later("t")
     assert "z is up" in events
 
@@ -261,7 +261,7 @@ async def test_down_during_up_leaves_no_process_running(parts: Parts) -> None:
     rising = asyncio.create_task(stack.up("t"))
     await until(lambda: "a starts" in events and processes.running(stack.open_stack("t"), "a"))
     await stack.down("t")
-    with pytest.raises(PartError, match=r"taken down meanwhile|ended while it started"):
+    with pytest.raises(PartError, match=r"stopped during startup|exited during startup"):
         await rising
     assert processes.marked(stack.open_stack("t").folder) == []
 
@@ -269,13 +269,13 @@ async def test_down_during_up_leaves_no_process_running(parts: Parts) -> None:
 @pytest.mark.parametrize("name", ["", "A", "a/b", "..", "-a", "x" * 40])
 async def test_invalid_instance_name_is_refused(parts: Parts, name: str) -> None:
     parts.are(Fake("a"))
-    with pytest.raises(PartError, match="is no name"):
+    with pytest.raises(PartError, match="is not a valid instance name"):
         await stack.up(name)
 
 
 async def test_unknown_parts_are_refused(parts: Parts) -> None:
     parts.are(Fake("a"))
-    with pytest.raises(PartError, match="unknown part 'x': there are a"):
+    with pytest.raises(PartError, match="unknown part 'x': valid parts are a"):
         await stack.up("t", ["x"])
 
 

@@ -93,7 +93,7 @@ async def test_a_cold_start_signals_every_order_and_every_run_whose_order_is_gon
 @pytest.mark.row("T13")
 @clock.virtual
 async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(rig: Rig) -> None:
-    rig.signaller.refusing = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
+    rig.signaller.refusing = NotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
     rig.signaller.open = [ref("gone")]
     async with running(rig.engine):
         await until(lambda: rig.server.versions)
@@ -101,7 +101,7 @@ async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(ri
         await asyncio.sleep(0.3)
         assert rig.signaller.signals == []
         health = Health(engine=rig.engine, queue_seconds=0.2)
-        assert any("a signal has waited" in why for why in health.why_not_ready())
+        assert any("a signal has been pending" in why for why in health.why_not_ready())
         rig.signaller.refusing = None
         await until(lambda: {ref("new"), ref("gone")} <= set(rig.signaller.signalled))
         await until(lambda: health.why_not_ready() == [])
@@ -426,7 +426,7 @@ async def test_order_whose_run_was_ended_is_signalled_without_an_event(
         await asyncio.sleep(0.5)
         assert len(rig.signaller.signals) == signals
 
-        rig.signaller.refusing = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
+        rig.signaller.refusing = NotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
         await asyncio.sleep(0.5)
         assert rig.signaller.tries == signals, "who cannot be asked is not missed"
     assert {rig.signaller.signalled.count(each) for each in (ref("served"), ref("waits"))} == {1}
@@ -492,7 +492,7 @@ async def test_orders_that_a_cold_start_has_not_reached_are_not_reported_as_miss
         await until(lambda: rig.signaller.signals)
         caplog.clear()
         await until(lambda: len(set(rig.signaller.signalled)) == 50)
-    assert "have no run" not in caplog.text
+    assert "orders that have none" not in caplog.text
 
 
 @clock.virtual

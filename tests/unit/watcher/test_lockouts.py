@@ -54,7 +54,7 @@ async def test_lockout_request_starts_its_run_and_its_phases_signal_the_namespac
 async def test_existing_lockout_is_signalled_after_the_start_as_soon_as_temporal_is_available(rig):  # noqa: F811
     rig.server.of("controlplanes").objects = [plane()]
     rig.server.of("leases").objects = [lease(LockoutPhase.TAKEN)]
-    rig.signaller.refusing = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
+    rig.signaller.refusing = NotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
     async with running(rig.engine):
         await asyncio.sleep(2)
         rig.signaller.refusing = None

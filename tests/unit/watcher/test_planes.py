@@ -126,7 +126,7 @@ def test_the_orders_that_log_in_are_signalled_when_a_served_plane_has_recorded_a
     for login in ("first.", "second.", f"second. {MISSING_STORES} 7 still to be written."):
         found = plane()
         found["spec"]["services"] = {"keystone": {"mode": "External"}}
-        found["status"]["conditions"][0]["message"] = f"Orders use the probed login {login}"
+        found["status"]["conditions"][0]["message"] = f"Orders use the verified admin credential {login}"
         versions.append(found)
     planes = house.handler(CONTROL_PLANE)
     planes.listed([versions[0]])

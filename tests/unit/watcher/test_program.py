@@ -19,11 +19,11 @@ __all__ = ["program"]  # a fixture
 @pytest.mark.parametrize(
     ("name", "value", "sentence"),
     [
-        ("C5C3_RINGS_PER_SECOND", "many", "C5C3_RINGS_PER_SECOND 'many' cannot be used"),
-        ("C5C3_RINGS_PER_SECOND", "0", "C5C3_RINGS_PER_SECOND '0' cannot be used"),
-        ("C5C3_LEADER_ELECTION", "perhaps", "C5C3_LEADER_ELECTION 'perhaps' cannot be used"),
+        ("C5C3_RINGS_PER_SECOND", "many", "C5C3_RINGS_PER_SECOND 'many' is invalid"),
+        ("C5C3_RINGS_PER_SECOND", "0", "C5C3_RINGS_PER_SECOND '0' is invalid"),
+        ("C5C3_LEADER_ELECTION", "perhaps", "C5C3_LEADER_ELECTION 'perhaps' is invalid"),
         ("C5C3_LEADER_ELECTIONS", "true", "did you mean C5C3_LEADER_ELECTION?"),
-        ("C5C3_KUBECONFIG", "/nowhere/config", "C5C3_KUBECONFIG '/nowhere/config' cannot be used"),
+        ("C5C3_KUBECONFIG", "/nowhere/config", "C5C3_KUBECONFIG '/nowhere/config' is invalid"),
     ],
 )
 def test_wrong_setting_gives_a_one_line_error(
@@ -42,7 +42,7 @@ async def test_unusable_configuration_exits_at_once_without_a_traceback(
     (tmp_path / "broken").write_text("{")
     (tmp_path / "strange").write_text("[]")
     wrong: list[tuple[dict[str, str], str]] = [
-        ({"C5C3_RING_CONCURRENCY": "0"}, "C5C3_RING_CONCURRENCY '0' cannot be used"),
+        ({"C5C3_RING_CONCURRENCY": "0"}, "C5C3_RING_CONCURRENCY '0' is invalid"),
         ({}, "no kubeconfig given: set C5C3_KUBECONFIG"),
         ({"C5C3_HTTP_ADDRESS": "192.0.2.1:1"}, "set C5C3_HTTP_ADDRESS"),
         ({"C5C3_KUBECONFIG": str(tmp_path / "broken")}, "cannot be read: it is not valid YAML (line 1, column 2)"),

@@ -57,4 +57,4 @@ async def test_run_command_ends_only_after_two_minutes_in_which_its_temporal_has
         await asyncio.sleep(seconds)
         assert not watching.done()
     await asyncio.sleep(30)
-    assert watching.result() == "Temporal has not answered for 120 s"
+    assert watching.result() == "Temporal has not responded for 120 s"

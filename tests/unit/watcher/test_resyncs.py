@@ -124,7 +124,7 @@ async def test_rejected_admin_stops_the_resyncs_of_its_control_plane_until_its_s
 async def test_another_failed_inspection_does_not_stop_the_resyncs():
     site = Site()
     site.put(ready(order("second")))
-    site.report("first", findings.UNCHECKED, f"The last resync has no whole answer ({REJECTED}).")
+    site.report("first", findings.UNCHECKED, f"The last resync could not finish checking Keystone ({REJECTED}).")
     async with site.resyncing():
         assert set(await site.within(PERIOD + 60)) == {"first", "second"}
 

@@ -102,7 +102,7 @@ async def test_run_command_takes_a_watchers_lease_only_with_the_take_over_flag_a
         await asyncio.sleep(60)
     if state == "released":
         await leader.release()
-    with pytest.raises(CannotStart, match=r"the Temporal at temporal\.example:7233.*--take-over"):
+    with pytest.raises(CannotStart, match=r"the Temporal server at temporal\.example:7233.*--take-over"):
         await acquire(run(leases, "run"))
 
     successor = run(leases, "run", take_over=True)

@@ -18,7 +18,7 @@ from watcher.queue.signals import NotAccepted
 from watcher.queue.workqueue import WorkQueue
 from workflows.registry import REGISTRY
 
-DOWN = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
+DOWN = NotAccepted("Temporal returned UNAVAILABLE", affects_all=True)
 
 
 class Tower:
@@ -187,7 +187,7 @@ async def test_single_refused_order_keeps_backing_off_and_does_not_count_as_an_o
 ) -> None:
     """Temporal's database fails for one workflow id as if Temporal were down. Other signals are still accepted."""
     tower.signaller.poison = ref("poison")
-    tower.signaller.poisoned = NotAccepted("Temporal answered UNAVAILABLE", affects_all=affects_all)
+    tower.signaller.poisoned = NotAccepted("Temporal returned UNAVAILABLE", affects_all=affects_all)
     tower.queue.enqueue([ref("poison")])
     for n in range(100):
         tower.queue.enqueue([ref(f"o{n}")])

@@ -78,11 +78,13 @@ async def test_disabled_encryption_still_decrypts_but_writes_plaintext(keys: Pat
 async def test_missing_or_replaced_key_raises_an_error_that_names_the_file(keys: Path) -> None:
     old = await sealed(Sealed(keys))
     put(keys, "key-1", os.urandom(32))
-    with pytest.raises(CannotOpen, match=f"not encrypted with what is in {keys}/key-1 now: put the former key back"):
+    with pytest.raises(
+        CannotOpen, match=f"cannot be decrypted with the current key in {keys}/key-1: restore the previous key"
+    ):
         await Sealed(keys).decode([old])
     put(keys, "key-2", os.urandom(32))
     (keys / "key-1").unlink()
-    with pytest.raises(CannotOpen, match=f"encrypted with key 'key-1', and {keys} has no file of that name: put it"):
+    with pytest.raises(CannotOpen, match=f"encrypted with key 'key-1', but {keys} has no file with that name: restore"):
         await Sealed(keys).decode([old])
 
 
@@ -135,18 +137,22 @@ def test_unusable_keys_are_reported_at_startup(environment: pytest.MonkeyPatch, 
     assert refusal().startswith(f"{keys} has the keys key-1, key-2: set C5C3_PAYLOAD_KEY to the key for new payloads")
     for content in (b"s3cret", b"k" * 31, base64.b64encode(b"k" * 31), b""):
         put(keys, "key-2", content)
-        assert refusal().startswith(f"{keys}/key-2 is no key: a key is 32 bytes, raw or in base64")
+        assert refusal().startswith(f"{keys}/key-2 is not a valid key: a key is 32 bytes, raw or in base64")
     put(keys, "none", b"k" * 32)
     (keys / "key-2").unlink()
-    assert refusal().startswith(f"{keys}/none is no key")
+    assert refusal().startswith(f"{keys}/none is not a valid key")
     (keys / "none").unlink()
     (keys / "key-1").unlink()
-    assert refusal().startswith(f"{keys} has no key: put one into it, as by `openssl rand -base64 32 > {keys}/key-1`")
+    assert refusal().startswith(
+        f"{keys} has no key: create one, for example with `openssl rand -base64 32 > {keys}/key-1`"
+    )
 
 
 def test_missing_key_folder_and_a_key_without_a_folder_are_refused(environment: pytest.MonkeyPatch, keys: Path) -> None:
     environment.setenv("C5C3_PAYLOAD_KEYS_DIR", "/nowhere/keys")
-    assert refusal().startswith("C5C3_PAYLOAD_KEYS_DIR '/nowhere/keys' cannot be used (path does not point to a direc")
+    assert refusal().startswith("C5C3_PAYLOAD_KEYS_DIR '/nowhere/keys' is invalid (path does not point to a direc")
     environment.delenv("C5C3_PAYLOAD_KEYS_DIR")
     environment.setenv("C5C3_PAYLOAD_KEY", "key-1")
-    assert refusal() == "C5C3_PAYLOAD_KEY names a key of C5C3_PAYLOAD_KEYS_DIR, which is not set: set it."
+    assert (
+        refusal() == "C5C3_PAYLOAD_KEY requires C5C3_PAYLOAD_KEYS_DIR: set it to the directory that contains the key."
+    )

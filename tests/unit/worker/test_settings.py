@@ -41,29 +41,35 @@ def test_defaults_apply_without_any_variable() -> None:
 
 WRONG = [
     ({"C5C3_TEMPORAL_ADRESS": "t:7233"}, "C5C3_TEMPORAL_ADRESS is not a setting: did you mean C5C3_TEMPORAL_ADDRESS?"),
-    ({"C5C3_XYZZY": "1"}, "C5C3_XYZZY is not a setting: there are C5C3_TEMPORAL_ADDRESS,"),
+    ({"C5C3_XYZZY": "1"}, "C5C3_XYZZY is not a setting: use one of C5C3_TEMPORAL_ADDRESS,"),
     (
         {"C5C3_TEMPORAL_ADDRESS": "https://t:7233"},
-        "C5C3_TEMPORAL_ADDRESS 'https://t:7233' cannot be used (it is HOST:PORT, as in localhost:7233): it is the"
-        " Temporal frontend, HOST:PORT.",
+        "C5C3_TEMPORAL_ADDRESS 'https://t:7233' is invalid (expected HOST:PORT, such as localhost:7233). It specifies"
+        " the Temporal frontend, HOST:PORT.",
     ),
-    ({"C5C3_HTTP_ADDRESS": "8080"}, "C5C3_HTTP_ADDRESS '8080' cannot be used (it is HOST:PORT"),
-    ({"C5C3_HTTP_ADDRESS": ":99999"}, "C5C3_HTTP_ADDRESS ':99999' cannot be used (it is HOST:PORT"),
+    ({"C5C3_HTTP_ADDRESS": "8080"}, "C5C3_HTTP_ADDRESS '8080' is invalid (expected HOST:PORT"),
+    ({"C5C3_HTTP_ADDRESS": ":99999"}, "C5C3_HTTP_ADDRESS ':99999' is invalid (expected HOST:PORT"),
     (
         {"C5C3_MAX_CONCURRENT_ACTIVITIES": "many"},
-        "C5C3_MAX_CONCURRENT_ACTIVITIES 'many' cannot be used (input should be a valid integer",
+        "C5C3_MAX_CONCURRENT_ACTIVITIES 'many' is invalid (input should be a valid integer",
     ),
-    ({"C5C3_MAX_CONCURRENT_ACTIVITIES": "0"}, "(input should be greater than or equal to 1): it is how many steps"),
-    ({"C5C3_GRACEFUL_SHUTDOWN_SECONDS": "5"}, "C5C3_GRACEFUL_SHUTDOWN_SECONDS '5' cannot be used (input should be gr"),
-    ({"C5C3_LOG_LEVEL": "loud"}, "(input should be 'debug', 'info', 'warning' or 'error'): it is the least severe"),
-    ({"C5C3_OTLP_ENDPOINT": "collector:4318"}, "(it is an http:// or https:// address, as in http://collector:4318)"),
-    ({"C5C3_KUBECONFIG": "/nowhere/kubeconfig"}, "C5C3_KUBECONFIG '/nowhere/kubeconfig' cannot be used (path does not"),
-    ({"C5C3_TEMPORAL_TLS_CA": "/nowhere/ca"}, "C5C3_TEMPORAL_TLS_CA '/nowhere/ca' cannot be used (path does not point"),
-    ({"C5C3_TEMPORAL_TLS": "perhaps"}, "C5C3_TEMPORAL_TLS 'perhaps' cannot be used (input should be a valid boolean"),
-    ({"C5C3_TEMPORAL_TLS_CERT": __file__}, "C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY belong together"),
-    ({"C5C3_OPERATOR_NAMESPACE": "Team A"}, "C5C3_OPERATOR_NAMESPACE 'Team A' cannot be used (a namespace name has"),
+    (
+        {"C5C3_MAX_CONCURRENT_ACTIVITIES": "0"},
+        "(input should be greater than or equal to 1). It specifies the maximum number of concurrent activities",
+    ),
+    ({"C5C3_GRACEFUL_SHUTDOWN_SECONDS": "5"}, "C5C3_GRACEFUL_SHUTDOWN_SECONDS '5' is invalid (input should be gr"),
+    (
+        {"C5C3_LOG_LEVEL": "loud"},
+        "(input should be 'debug', 'info', 'warning' or 'error'). It specifies the minimum log level",
+    ),
+    ({"C5C3_OTLP_ENDPOINT": "collector:4318"}, "(expected an http:// or https:// URL, such as http://collector:4318)"),
+    ({"C5C3_KUBECONFIG": "/nowhere/kubeconfig"}, "C5C3_KUBECONFIG '/nowhere/kubeconfig' is invalid (path does not"),
+    ({"C5C3_TEMPORAL_TLS_CA": "/nowhere/ca"}, "C5C3_TEMPORAL_TLS_CA '/nowhere/ca' is invalid (path does not point"),
+    ({"C5C3_TEMPORAL_TLS": "perhaps"}, "C5C3_TEMPORAL_TLS 'perhaps' is invalid (input should be a valid boolean"),
+    ({"C5C3_TEMPORAL_TLS_CERT": __file__}, "C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY require each other"),
+    ({"C5C3_OPERATOR_NAMESPACE": "Team A"}, "C5C3_OPERATOR_NAMESPACE 'Team A' is invalid (a namespace name has"),
     ({"\ufeffC5C3_TASK_QUEUE": "q"}, r"'\ufeffC5C3_TASK_QUEUE' is not a setting: did you mean C5C3_TASK_QUEUE?"),
-    ({"C5C3_BUILD_ID": "1"}, "C5C3_DEPLOYMENT_NAME and C5C3_BUILD_ID belong together: set both or neither."),
+    ({"C5C3_BUILD_ID": "1"}, "C5C3_DEPLOYMENT_NAME and C5C3_BUILD_ID require each other: set both or neither."),
 ]
 
 
@@ -159,7 +165,7 @@ def test_api_key_is_read_from_a_file_or_variable_and_never_printed(
     monkeypatch.setenv("C5C3_TEMPORAL_API_KEY_FILE", str(file))
     assert load(ConnectionSettings).api_key() == "s3cret-in-file"
     monkeypatch.setenv("C5C3_TEMPORAL_API_KEY", "s3cret")
-    with pytest.raises(BadSettings, match="set one of them") as error:
+    with pytest.raises(BadSettings, match="set only one of them") as error:
         load(ConnectionSettings)
     assert "s3cret" not in str(error.value)
     monkeypatch.delenv("C5C3_TEMPORAL_API_KEY_FILE")
