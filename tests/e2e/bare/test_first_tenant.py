@@ -208,7 +208,7 @@ async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_
     async with person.running() as first:
         await first.ready()
         await first.logs("serving orders from task queue c5c3-orders")
-        assert "no ordered login" not in first.output
+        assert "ordered users and credentials" not in first.output
         await verifies_as_the_install_page_shows(person.shell())
         async with person.running("second") as second, person.with_tenant(tmp_path) as shell:
             await logs_in(stage, shell)
@@ -218,7 +218,7 @@ async def test_run_serves_the_tutorial_and_a_second_instance_takes_over_after_a_
             assert found(doctor, f"Temporal at {first.address}")["state"] == "ok"
             assert "without TLS" not in doctor.out
 
-            await second.logs("which another run holds")
+            await second.logs("which is held by another `c5c3-orders run`")
             assert await kube.answers(f"http://{second.http}/healthz")
             assert not await second.is_ready()
             assert second.children == []
@@ -271,9 +271,9 @@ async def test_readmes_trial_names_a_korc_without_roles_and_works_twice_with_a_n
             await shell.run("c5c3-orders wait controlplane/mine -n my-cloud")
             selftest = await person.shell(**tenant).run("! c5c3-orders selftest -n books --plane my-cloud/mine")
             assert "not Ready after" not in selftest
-            assert "are gone" in selftest
+            assert "were deleted" in selftest
             for output in (run.output, await shell.run("c5c3-orders doctor"), selftest):
-                assert "no ordered login can work" in output
+                assert "ordered users and credentials cannot access any project" in output
                 assert "K-ORC v3.0-pre1" in output
 
         async with person.running() as run:
@@ -301,7 +301,7 @@ async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_oth
             await run.ready()
             worker = await product.start("worker")
             await product.run("watcher")
-            await worker.logs("names a `c5c3-orders run`")
+            await worker.logs("belongs to a `c5c3-orders run`")
             assert await run.end(signal.SIGINT) == 0
         await worker.wait_for_readyz(200)
 
@@ -309,7 +309,7 @@ async def test_the_chart_with_an_external_temporal_replaces_run_and_needs_no_oth
         async with person.running() as refused, tenant as shell:
             await logs_in(stage, shell)
             assert await refused.ended() == 1
-            assert f"an installation with the Temporal at {temporal.address(stage.stack)}" in refused.output
+            assert f"an installation with the Temporal server at {temporal.address(stage.stack)}" in refused.output
 
             requests = audit.since(mark, f"system:serviceaccount:{SYSTEM}:c5c3-operator")
             assert requests

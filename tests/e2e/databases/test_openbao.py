@@ -116,7 +116,7 @@ async def test_operators_policy_allows_managing_order_roles_and_forbids_other_pa
             with pytest.raises(OpenBaoError) as caught:
                 await asyncio.to_thread(ask, method, path, {} if method == "POST" else None)
             assert caught.value.status == 403, path
-            assert f"403 to {method} {path}" in str(caught.value)
+            assert f"403 for {method} {path}" in str(caught.value)
         await session.delete_role(name)
 
 

@@ -75,7 +75,10 @@ async def test_without_the_client_certificate_teardown_leaves_the_role_and_logs_
         await order.delete()
         await order.gone()
         assert await witness.asked() == []
-        text = f'the OpenBao client certificate is gone; leaving database role "{order.role}" to its TTLs'
+        text = (
+            f'the OpenBao client certificate is missing; leaving database role "{order.role}" in place,'
+            " so its users stay valid until their leases expire"
+        )
         lines = [json.loads(line) for line in real_stack.log("worker").splitlines() if line.startswith("{")]
         assert len([one for one in lines if one["message"] == text]) == 1
         assert await ground.role(order.role) is not None
@@ -108,7 +111,7 @@ async def test_claim_that_has_outlasted_its_schema_opens_no_foreign_schema(real_
         await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"CREATE DATABASE `{order.effective}`", ()))
         await order.place()
         ended = await order.reads("DatabaseReady", "DatabaseCollision", "DatabaseProvisioned")
-        assert "was not made for this order" in ended["message"]
+        assert "was not created for this order" in ended["message"]
         await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"DROP DATABASE `{order.effective}`", ()))
         await order.resync()
         await order.is_ready()

@@ -44,7 +44,7 @@ async def test_explain_shows_an_orders_children_and_reconciliations(scene: Scene
     assert "ready" in said.line(scene.ready.child, "Project  ")
     assert (await scene.ready.status())["projectID"] in said.out
     assert scene.ready.workflow_id in said.line("Lease", "held by")
-    assert "the run's start" in said.out
+    assert "workflow start" in said.out
     found = (await scene.run("explain", "KeystoneProject", place_of(scene.ready), "-o", "json")).json
     (run_,) = await scene.ready.open_runs()
     assert found["run"]["runId"] == run_.run_id
@@ -57,7 +57,7 @@ async def test_explain_shows_an_orders_children_and_reconciliations(scene: Scene
     assert waits.code == 0
     assert "ControlPlaneNotFound" in waits.out
     assert "controlPlaneRef" in waits.out.partition("What to do")[2]
-    assert "waits for" in waits.out
+    assert "waiting for" in waits.out.partition("Workflow run (")[2]
     assert "(check " in waits.out
 
     held = await scene.run("explain", "KeystoneProject", place_of(scene.held))

@@ -71,7 +71,7 @@ async def test_end_of_access_closes_the_orders_connections_and_no_others(real_st
                 if end == "rotate":
                     await shell.run(f"c5c3-orders rotate --now {order.workflow_id}")
                 elif end == "revoke":
-                    assert "events in its database schemas" in await shell.run(revoke)
+                    assert "events in the tenant's database schemas" in await shell.run(revoke)
                 else:
                     if end == "Delete without the plane":
                         await real_stack.delete("management", "controlplanes.c5c3.io", ground.namespace, ground.name)
@@ -109,11 +109,11 @@ async def test_order_reports_the_mark_that_a_tenants_restore_has_lost_and_the_te
     await order.sql(await order.delivered(), f"DROP DATABASE {order.effective}", f"CREATE DATABASE {order.effective}")
     await order.refresh_and_end_older_leases()
     message = condition(await order.settles(), "DatabaseReady")["message"]
-    assert "has lost its mark" in message
+    assert "is missing the comment that identifies its owner" in message
 
     await order.sql(await order.delivered(), re.search("ALTER DATABASE .*'", message)[0])
     await order.resync()
-    assert "mark" not in condition(await order.is_ready(), "DatabaseReady")["message"]
+    assert "comment" not in condition(await order.is_ready(), "DatabaseReady")["message"]
     await order.delete()
     await order.gone()
     await order.left_nothing()

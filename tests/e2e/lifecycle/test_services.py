@@ -236,7 +236,7 @@ async def test_existing_user_is_taken_over_only_with_adopt_and_its_old_password_
         await asyncio.gather(*(each.place() for each in (kept, edited, willing)))
         for each in (kept, edited):
             said = await each.reads("account", "ServiceAccountCollision")
-            for word in (each.name, "'Default'", "spec.account.adopt", "remove the block"):
+            for word in (each.name, "'Default'", "spec.account.adopt", "remove spec.account"):
                 assert word in said["message"]
             assert await each.child("User", "user") is None
         await kept.delete()

@@ -128,7 +128,7 @@ async def test_audit_reads_truncated_keystone_lists_completely_or_reports_them(r
         async with real_stack.keystone_rules(DEFAULT=options):
             found = json.loads(await shell.run(f"{AUDIT} || true"))
         assert all(row["id"] in str(found["notes"]) for row in lost), options
-        assert (found["complete"], "/services is cut" in str(found["errors"])) == (complete, not complete)
+        assert (found["complete"], "truncated /services" in str(found["errors"])) == (complete, not complete)
     for collection, rows in (("services", services), ("projects", lost)):
         for row in rows:
             await keystone.delete(collection, row["id"])

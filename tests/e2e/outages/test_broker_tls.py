@@ -144,7 +144,7 @@ async def test_with_plain_and_tls_listeners_the_published_port_decides_the_trans
     await bus.api("PUT", f"/permissions/{near.vhost}/{near.vhost}-v1", {"configure": "", "write": "", "read": ".*"})
     try:
         await near.resync()
-        assert "narrowed" in (await near.reads("VhostReady", "LoginRefused"))["message"]
+        assert "were reduced" in (await near.reads("VhostReady", "LoginRefused"))["message"]
     finally:
         await bus.edit_cluster({"metadata": {"annotations": {URI: f"https://{secured.host}:15671"}}})
     await near.is_ready()

@@ -160,7 +160,7 @@ async def test_uninstall_guard_assumes_that_an_unreachable_cluster_has_orders(pr
     finally:
         await product.stage.delete("management", "secrets", "c5c3-clusters", "lost")
     (about,) = [one for one in said if "lost" in one]
-    assert about.startswith("whether cluster lost has orders is not known (")
+    assert about.startswith("cannot check cluster lost for orders (")
     assert "): fix its registration or the connection. If the cluster is permanently gone, see" in about
     assert about.endswith('"Retire a cluster" in docs/how-to/target-clusters.md')
 
@@ -173,7 +173,7 @@ async def test_an_uninstall_is_refused_while_there_are_orders(product: Installed
 
     words, said = await asyncio.gather(product.play_guard(), product.helm_refuses("uninstall", RELEASE))
     assert f"KeystoneProject {order.namespace}/{order.name}" in words
-    assert f"{afar.namespace}/{afar.name} on cluster edge-1: delete what is ordered first" in words
+    assert f"{afar.namespace}/{afar.name} on cluster edge-1 must be deleted first" in words
     assert "c5c3-orders-uninstall failed" in said
     for kind, name in (("deployments", "c5c3-orders-worker"), ("serviceaccounts", "c5c3-operator")):
         assert await product.get(kind, name)

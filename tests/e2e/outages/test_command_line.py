@@ -232,16 +232,18 @@ async def test_doctor_finds_each_of_many_simultaneous_faults_with_a_remedy(
 
     assert (said.code, said.json["healthy"]) == (1, False)
     for area, words, remedy in (
-        ("rights", ("may not list certificates.cert-manager.io",), "deploy/rbac/management.yaml"),
-        ("management", ("Endpoint (openstack.k-orc.cloud/v1alpha1) is not served",), "install K-ORC"),
+        ("rights", ("is not allowed to list certificates.cert-manager.io",), "deploy/rbac/management.yaml"),
+        ("management", ("the CRD for Endpoint is missing or does not serve openstack.k-orc.cloud/v1alpha1",),
+         "install K-ORC"),
         ("management", ("CobaltCore's operator go-1 is running",), "scale it to zero"),
         ("management", ("somebody-else holds the Lease", "did not renew it"), "watcher"),
         ("temporal", ("poll", "c5c3-orders"), "c5c3-orders worker"),  # it may have left the list of pollers
-        ("temporal", (f"KeystoneProject {served.namespace}/{served.name}", "has no run"), "watcher"),
-        ("targets", ("edge-dead does not answer",), "Retire a cluster"),
+        ("temporal", (f"KeystoneProject {served.namespace}/{served.name}", "has no running workflow"), "watcher"),
+        ("targets", ("edge-dead is unreachable",), "Retire a cluster"),
         ("targets", ("edge-exec cannot be used", "exec"), "Secret"),
-        ("orders", ("is gone", f"Project openstack/{orphan}", f"Lease openstack/{orphan}"), "deletes the project"),
-        ("orders", ("is gone", f"Database team-b/{orphan} on cluster edge-1"), "c5c3-orders revoke team-a"),
+        ("orders", ("no longer exists", f"Project openstack/{orphan}", f"Lease openstack/{orphan}"),
+         "deletes the project"),
+        ("orders", ("no longer exists", f"Database team-b/{orphan} on cluster edge-1"), "c5c3-orders revoke team-a"),
         ("planes", (f"{namespace}/broken", "AdminCredentialReady is not True"), "start its operator"),
         ("planes", (f"{namespace}/broken", f"SecretStore {namespace}/lost is not Ready"), "OpenBao"),
         ("planes", (f"{namespace}/hollow", f"Secret {namespace}/none", "is missing"), "operator"),
@@ -253,7 +255,7 @@ async def test_doctor_finds_each_of_many_simultaneous_faults_with_a_remedy(
         assert (check["area"], check["state"]) == (area, "fail"), check
         assert remedy in check["remedy"], check
     # The tenant's own order holds this deletion, so the installation is not at fault.
-    deletion = found(said, f"team-a/{held.name}", "is being deleted for")
+    deletion = found(said, f"team-a/{held.name}", "has been terminating for")
     assert (deletion["area"], deletion["state"]) == ("orders", "warn"), deletion
     assert f"explain KeystoneProject team-a/{held.name}" in deletion["remedy"]
     assert shown.code == 1
@@ -307,7 +309,7 @@ async def test_doctor_checks_a_namespaced_cluster_registration_only_in_its_names
         assert said.json["order"]["name"] == inside.name
         assert said.json["unread"] == []
         said = await run(here, "explain", "KeystoneProject", f"team-b/{outside.name}@{edge}")
-        assert (said.code, "is registered for orders in team-a alone" in said.err) == (1, True)
+        assert (said.code, "is registered only for orders in team-a\n" in said.err) == (1, True)
 
     # The watcher is stopped because the same cluster is registered under two names.
     async with real_stack.without("watcher"), objects(real_stack, *bound_login(edge, "team-a"), cluster="target"):
@@ -315,10 +317,14 @@ async def test_doctor_checks_a_namespaced_cluster_registration_only_in_its_names
         await outside.place()
         try:
             said = await doctor("team-a")
-            assert found(said, f"{edge}'s registration has all")["state"] == "ok"
-            assert [text for text in failed(said) if text.startswith(f"{edge}'s registration may not")] == []
+            assert found(said, f"the kubeconfig for {edge} has all")["state"] == "ok"
+            assert [
+                text for text in failed(said) if text.startswith(f"the kubeconfig for {edge} is not allowed to")
+            ] == []
             said = await doctor("team-a,team-b")
-            lacks = found(said, f"{edge}'s registration may not", "keystoneprojects.c5c3.io", "in namespace team-b")
+            lacks = found(
+                said, f"the kubeconfig for {edge} is not allowed to", "keystoneprojects.c5c3.io", "in namespace team-b"
+            )
             assert "team-a" not in lacks["text"]
             assert "assignedNamespaces" in lacks["remedy"]
         finally:
@@ -348,4 +354,4 @@ async def test_without_a_worker_resync_times_out_and_explain_still_works(real_st
         await order.handle.signal("resync")
         explained = await run(real_stack.stack, "explain", "KeystoneProject", place_of(order))
         assert explained.code == 0, "histories need no worker"
-        assert "no worker has taken up what is next" in explained.out
+        assert "no worker has picked up the next task" in explained.out

@@ -40,7 +40,7 @@ async def test_order_waits_for_a_stopped_korc_and_resumes(real_stack: Stage, pla
     try:
         await order.place()
         said = await order.reads("ProbingForCollision")
-        assert "K-ORC has not reported on it yet" in said["message"]
+        assert "K-ORC has not reported a status yet" in said["message"]
         probe = await kube.get(real_stack.stack, "management", "projects.openstack.k-orc.cloud", "openstack",
                                order.probe)  # fmt: skip
         assert probe is not None
@@ -61,7 +61,7 @@ async def test_rotation_keeps_the_old_password_and_is_not_ready_until_korc_appli
     async with real_stack.without("korc"):
         await service.nudge()
         said = await service.reads("account", "WaitingForServiceAccounts")
-        assert "K-ORC has not reported on it yet" in said["message"]
+        assert "K-ORC has not reported a status yet" in said["message"]
         second = await service.child("Secret", "password-v2")
         for _ in range(3):
             await service.resync()
@@ -178,15 +178,17 @@ async def test_temporal_ui_shows_what_an_order_waits_for(real_stack: Stage, plac
             where = f"http://127.0.0.1:{page}/{browser.quoted(run.id)}/{run.run_id}"
             await until(order.describe, lambda found: bool(found.get("nextLookSeconds")))
             words = said["message"][:40]
-            await window.shows(f"{where}/pending-activities", "settle", f"ProbingForCollision: {words}", "next look in")
+            await window.shows(
+                f"{where}/pending-activities", "settle", f"ProbingForCollision: {words}", "next check in"
+            )
             # In Markdown the name's quotes are typographic ones.
             waits = (
                 "Not Ready",
                 "ProjectReady False ProbingForCollision",
                 order.name,
-                "has no result yet",
+                "Still checking whether",
             )
-            await window.shows(f"{where}/user-metadata", *waits, "next look in 10 s")
+            await window.shows(f"{where}/user-metadata", *waits, "next check in 10 s")
             await window.picture(images / "temporal-waiting.png")
         await order.is_ready(90)
         (run,) = await order.open_runs()

@@ -194,7 +194,7 @@ async def entries_recover_from_an_outage_and_a_deletion_during_it_spares_a_forei
 
     yield DOWN
     await asyncio.gather(heals.place(), leaves.place(), new_endpoint.edit(endpoints=endpoints("public", "admin")))
-    await new_endpoint.wait_for_message("CatalogReady", "has an endpoint with that interface and URL (K-ORC: ")
+    await new_endpoint.wait_for_message("CatalogReady", "has an endpoint with the requested interface and URL (K-ORC: ")
     assert await new_endpoint.child("Endpoint", "endpoint-admin-plain") is None
     for each in (heals, leaves):
         await each.reads("CatalogReady", "ProbingForCollision")
@@ -268,7 +268,7 @@ async def deletion_waits_for_keystone_only_while_the_plane_exists(
         assert FINALIZER in live["metadata"]["finalizers"]
 
     # The status includes K-ORC's message, and the child is not deleted before Keystone has answered.
-    quoted = "stays in Keystone until Keystone responds (K-ORC: "
+    quoted = "cannot be deleted until Keystone responds (K-ORC: "
     await until(patient.live, lambda live: quoted in condition(live, "Ready").get("message", ""))
     waiting = await patient.managed()
     assert waiting is not None

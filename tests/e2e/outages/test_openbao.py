@@ -83,7 +83,7 @@ async def sealed_openbao_is_logged_as_warnings_without_stack_traces(ground: Esta
     await order.is_ready(120)
     lines = log.lines(order.workflow_id)
     failed = [
-        line for line in lines if line["message"].startswith("the step failed (OpenBaoError): OpenBao answered 503")
+        line for line in lines if line["message"].startswith("the step failed (OpenBaoError): OpenBao returned 503")
     ]
     assert failed
     assert all(line["level"] == "WARNING" for line in failed)

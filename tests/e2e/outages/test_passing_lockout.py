@@ -50,7 +50,7 @@ async def test_wrong_password_causes_a_bounded_number_of_logins(real_stack, tena
         user = (await tenant.user.status())["userID"]
         await real_stack.keystone.request("PATCH", f"/users/{user}", {"user": {"password": "set by an administrator"}})
         await tenant.credential.edit(credentialGeneration=2)
-        await tenant.credential.wait_for_message("CredentialReady", "It was tried 3 more times", 240)
+        await tenant.credential.wait_for_message("CredentialReady", "The operator has retried 3 times", 240)
         await tenant.credential.quiet()
         logins = await failures(tenant)
         assert 4 <= logins <= 4 * 5

@@ -45,7 +45,14 @@ class Site:
         """Runs a procedure's commands, and waits until the ControlPlane uses the new values."""
         before = await self.message()
         output = await self.shell.run("cd\n" + commands.replace("openstack-ext/cp-ext", self.key))
-        await until(self.message, lambda now: now != before and "probed login" in now and "edited login" not in now)
+        await until(
+            self.message,
+            lambda now: (
+                now != before
+                and "Orders use the verified admin credential" in now
+                and "updated admin credential" not in now
+            ),
+        )
         return output
 
     async def rotates(self):

@@ -202,7 +202,7 @@ async def test_openbao_of_0_4_0_serves_orders_and_keeps_the_name_until_it_is_set
     plane.set_up_openbao_as_0_4_0()
     async with program_on(order, VIEW_AND_TRIGGER) as program:
         printed = await plane.shell.run(f"c5c3-orders rotate --now {order.workflow_id}")
-        assert ("setup-database-tenant" in printed, "all older credentials have ended" in printed) == (True, False)
+        assert ("setup-database-tenant" in printed, "all older credentials are revoked" in printed) == (True, False)
         await delivered_login_works(program)
         await plane.is_consistent()
         await program.reads_secret(plane.secondary)
@@ -270,7 +270,7 @@ async def test_proxy_that_drops_connections_is_reported_as_a_fault_of_the_mariad
         try:
             await plane.set_up_openbao()
             await order.place()
-            assert (await order.reads("DatabaseReady", "OpenBaoError"))["message"].startswith("The MariaDB")
+            assert (await order.reads("DatabaseReady", "OpenBaoError"))["message"].startswith("MariaDB")
             assert "unseal" not in await plane.shell.run(f"c5c3-orders explain {order.workflow_id} || true")
             assert order.workflow_id in await plane.shell.run("c5c3-orders doctor || true")
         finally:

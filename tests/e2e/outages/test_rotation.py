@@ -56,7 +56,7 @@ async def test_new_credentials_are_delivered_and_old_ones_revoked_only_after_the
         await asyncio.gather(raised.edit(passwordGeneration=2), credential.edit(credentialGeneration=2))
         await tenant.user.wait_for_message("UserReady", "the scheduled password rotation waits until")
         await raised.reads("DeliveryReady", "BackupNotSynced")
-        await credential.wait_for_message("CredentialReady", "the delivered Secret still holds it")
+        await credential.wait_for_message("CredentialReady", "the delivered Secret still contains it")
         assert (await credential.status())["deliveredCredentialExpiresAt"] == first_expiry
         assert [await each.delivered() for each in orders] == before
         assert await tenant.user.logs_in()

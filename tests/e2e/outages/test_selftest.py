@@ -107,7 +107,7 @@ async def test_stopped_worker_is_named(real_stack, tester):
     async with real_stack.without("worker"):
         step = failure((await tester.run("--timeout", "5s")).json)
     assert "no status yet" in step["message"]
-    assert "the worker and the watcher run" in step["remedy"]
+    assert "the worker and the watcher are running" in step["remedy"]
 
 
 async def test_korc_without_role_assignments_is_named(real_stack, tester):
@@ -125,19 +125,19 @@ async def test_korc_without_role_assignments_is_named(real_stack, tester):
             step = failure((await tester.run("--timeout", "50s")).json)
         finally:
             await kube.patch(real_stack.stack, *crd, {"spec": {"versions": versions}})
-    assert "does not serve RoleAssignment" in step["message"]
+    assert "has no RoleAssignment CRD" in step["message"]
 
 
 async def test_unreachable_keystone_fails_the_login_and_the_team_is_deleted(tester):
     with closed_port() as address:
         step = failure((await tester.run("--auth-url", f"https://{address}")).json)
     assert step["name"] == "login"
-    assert "does not answer" in step["message"]
+    assert "is unreachable" in step["message"]
 
 
 async def test_address_without_tls_is_not_taken_for_a_bad_certificate(real_stack, tester):
     said = await tester.run("--auth-url", f"https://127.0.0.1:{real_stack.stack.ports['temporal-ui']}")
-    assert "does not answer with TLS" in failure(said.json)["message"]
+    assert "did not respond with TLS" in failure(said.json)["message"]
 
 
 async def test_404_of_a_proxy_is_no_refusal(real_stack, tester):
@@ -153,7 +153,7 @@ async def test_404_of_a_proxy_is_no_refusal(real_stack, tester):
             if process.returncode is None:
                 process.send_signal(signal.SIGCONT)
     assert step["name"] == "refusal"
-    assert "not confirmed" in step["message"]
+    assert "could not be confirmed" in step["message"]
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])

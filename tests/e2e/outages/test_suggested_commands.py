@@ -157,7 +157,7 @@ async def test_revoke_and_undo_act_only_on_the_control_plane_that_reports_them(r
         assert (await revoked.user.logs_in(), await revoked.roles()) == (None, set())
 
         await shell.run("c5c3-orders revoke team-a --plane openstack/cp --yes")
-        doctors_undo = remedy_for(await doctor(shell), "revoke team-a", f"planes in {CP.namespace}")
+        doctors_undo = remedy_for(await doctor(shell), "revoke team-a", f"ControlPlanes in {CP.namespace}")
         gate = await revoked.user.reads("UserReady", "AccessRevoked")
         await shell.run(f"{command_in(gate['message'], 'c5c3-orders')} --yes")
         assert (bool(await revoked.user.logs_in()), bool(await spared.user.logs_in())) == (True, False)
@@ -176,13 +176,17 @@ async def test_doctors_install_command_restores_a_rule_and_a_crd_on_the_checked_
         remedies, elsewhere = await asyncio.gather(
             doctor(shell, options, KUBECONFIG=target), doctor(shell, "--operator-namespace default")
         )
-        command = command_in(remedy_for(remedies, "may not list certificates"), "c5c3-orders")
-        assert command == command_in(remedy_for(remedies, "CredentialRotation", "is not served"), "c5c3-orders")
-        assert "--operator-namespace default" not in remedy_for(elsewhere, "CredentialRotation", "is not served")
-        assert "kubectl" not in remedy_for(elsewhere, "may not", "certificates")
+        command = command_in(remedy_for(remedies, "not allowed to list certificates"), "c5c3-orders")
+        assert command == command_in(
+            remedy_for(remedies, "CredentialRotation", "is missing or does not serve"), "c5c3-orders"
+        )
+        assert "--operator-namespace default" not in remedy_for(
+            elsewhere, "CredentialRotation", "is missing or does not serve"
+        )
+        assert "kubectl" not in remedy_for(elsewhere, "not allowed to", "certificates")
 
         await shell.run(f"export KUBECONFIG={target}; {command}; ! kubectl get clusterrole c5c3-orders")
-        assert [text for text in await doctor(shell) if "may not" in text or "CredentialRotation" in text] == []
+        assert [text for text in await doctor(shell) if "not allowed to" in text or "CredentialRotation" in text] == []
 
 
 async def own_plane_reports(stage, reason, text=""):
@@ -210,7 +214,7 @@ async def test_commands_in_a_control_planes_status_make_it_ready_again(real_stac
     before = await kube.get(real_stack.stack, *secret)
     labels = dict.fromkeys(before["metadata"]["labels"])
     await kube.patch(real_stack.stack, *secret, {"metadata": {"labels": labels}, "stringData": {"clouds.yaml": "{}"}})
-    await follow("CloudsYamlError", "lacks the plane's labels")
+    await follow("CloudsYamlError", "lacks the ControlPlane's labels")
     assert (await kube.get(real_stack.stack, *secret))["data"] == before["data"]
 
     # The stack has only one Keystone, so the record is changed to name another.
@@ -306,8 +310,8 @@ async def test_terminating_a_stuck_run_loses_nothing(real_stack, tenants, shell)
             "OfALaterRelease", id=order.workflow_id, task_queue="c5c3-orders", search_attributes=attributes
         )
         await until(order.handle.describe, problems.reported)
-        remedies = await until(lambda: doctor(shell), lambda found: "stuck runs" in str(found))
-        await shell.run(f"unset TEMPORAL_ADDRESS; {command_in(remedy_for(remedies, 'stuck runs'), 'temporal')}")
+        remedies = await until(lambda: doctor(shell), lambda found: "stuck workflows (" in str(found))
+        await shell.run(f"unset TEMPORAL_ADDRESS; {command_in(remedy_for(remedies, 'stuck workflows ('), 'temporal')}")
         assert (await order.handle.describe()).close_time
     await until(order.handle.describe, lambda run: run.workflow_type == order.kind)
     await order.resync()

@@ -54,6 +54,6 @@ async def test_each_documented_way_of_taking_access_away_ends_that_access(real_s
     await until(user.status, lambda status: status["passwordGeneration"] == 5)
     assert await logins() == [False, False]
     audit = await shell.run("c5c3-orders audit --plane cp-ext || true")
-    about_user = audit.partition("is disabled, also in its K-ORC object")[2]
+    about_user = audit.partition("is disabled in both Keystone and its K-ORC object")[2]
     await shell.run(about_user.partition("If that is not intended: ")[2].splitlines()[0])
     await until(logins, all)

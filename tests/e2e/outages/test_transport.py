@@ -75,7 +75,10 @@ async def test_orders_recover_from_an_outage_without_adopting_foreign_projects(r
         assert "c5c3.io/korc-transport-unlatched-at" in healed["metadata"]["annotations"]
 
         said = await collides.reads("ProjectCollision", seconds=120)
-        assert "A project is never taken over. For a new project, order another projectName." in said["message"]
+        assert (
+            "Existing projects are not adopted automatically. For a new project, order a different projectName."
+            in said["message"]
+        )
         await until(collides.managed, lambda child: child is None)  # Keystone refused the name, so the child goes
         await collides.delete()
         await collides.gone(90)

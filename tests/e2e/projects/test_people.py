@@ -93,7 +93,7 @@ async def test_resync_by_temporal_cli_signal_or_update_each_causes_a_reconciliat
     (verdict,) = answer["verdicts"]
     assert (verdict["type"], verdict["status"], verdict["reason"]) == ("ProjectReady", True, "ProjectProvisioned")
     assert (answer["ready"], answer["pending"]) == (True, True)
-    assert "A resync waits until" in verdict["message"]
+    assert "The resync is delayed until" in verdict["message"]
 
     told = await real_stack.command("workflow", "update", "execute", "--workflow-id", order.workflow_id,
                          "--name", "resync_now", "--output", "json")  # fmt: skip

@@ -25,7 +25,7 @@ async def test_project_keeps_what_was_set_by_hand_through_retain_and_the_orders_
 
         retain = {"spec": {"deletionPolicy": "Retain"}}
         await kube.patch(real_stack.stack, "management", order.resource, order.namespace, order.name, retain)
-        await until(order.live, lambda live: "It stays" in condition(live, "ProjectReady")["message"])
+        await until(order.live, lambda live: "The project is kept" in condition(live, "ProjectReady")["message"])
         await order.reads("ProjectFailed")  # K-ORC has acted on the write, and the project is still disabled
         await order.delete()
         await order.gone()

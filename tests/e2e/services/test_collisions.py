@@ -65,7 +65,7 @@ async def test_a_project_is_referenced_or_created_and_never_taken_over(real_stac
         await asyncio.gather(*(each.place() for each in (creates, references, waits)))
         said = await creates.reads("account", "ServiceAccountCollision")
         assert theirs in said["message"]
-        assert "project.create to false" in said["message"]
+        assert "project.create set to false" in said["message"]
         assert await creates.child("Project", "project") is None
         assert await creates.child("User", "user") is None
 

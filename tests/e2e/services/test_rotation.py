@@ -98,7 +98,7 @@ async def test_impossible_rotation_is_refused_with_the_reason(real_stack: Stage,
     await asyncio.gather(bare.is_ready(), refused.reads("account", "ServiceAccountCollision"))
     with pytest.raises(AssertionError, match="declares no account"):
         await bare.update("rotate")
-    with pytest.raises(AssertionError, match="has no user yet"):
+    with pytest.raises(AssertionError, match="has no user or credential yet"):
         await refused.update("rotate")
 
 

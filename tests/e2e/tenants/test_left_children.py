@@ -11,7 +11,7 @@ from tests.support.stack.tenants import Tenant
 from workflows.api.tenant_store import tenant_store
 
 pytestmark = pytest.mark.timeout(900)
-LEFT = "by an earlier order of this name"
+LEFT = "by an earlier order with the same name"
 
 
 @pytest.mark.parametrize("reserved", ["image", "volumev3"])

@@ -90,7 +90,7 @@ async def test_project_stays_for_an_order_of_another_plane(real_stack, shared):
     await shared.maker.project.delete()
     await shared.maker.project.gone()
     assert [row["id"] for row in await real_stack.keystone.projects(name=shared.maker.name)] == [shared.id]
-    assert "unless another order uses it" in promise["message"]
+    assert "unless another order is using it" in promise["message"]
 
 
 async def test_former_project_of_a_service_stays_for_an_order_that_uses_it(real_stack, register, on_own_plane):
@@ -132,7 +132,7 @@ async def test_revoke_and_undo_report_a_role_that_another_namespace_takes_over(r
     assert "another namespace has ordered" in revoked
     await second.is_ready()
     undone = await shell.run(f"! {revoke(shared.maker)} --undo")
-    assert f"not back   KeystoneRoleAssignment {first.name}" in undone
+    assert f"not restored  KeystoneRoleAssignment {first.name}" in undone
     assert await shared.is_granted()
 
 
@@ -143,7 +143,7 @@ async def test_undo_does_not_report_a_role_on_a_withdrawn_project_as_back(real_s
     await role.reads("AssignmentReady", "WaitingForProject")
     undone = await Shell(real_stack, tmp_path).run(f"{revoke(shared.guest)}; ! {revoke(shared.guest)} --undo")
     assert not await shared.is_granted()
-    assert f"not back   KeystoneRoleAssignment {role.name}" in undone
+    assert f"not restored  KeystoneRoleAssignment {role.name}" in undone
 
 
 async def test_renamed_domain_is_accepted_by_the_edit_that_the_order_advises(real_stack, on_own_plane):

@@ -60,7 +60,7 @@ async def test_audit_reports_a_0_4_0_connection_a_new_server_and_a_renewed_ca_un
         as_0_4_0 = {"connection_url": url, "password": password, "verify_connection": False}
         await asyncio.to_thread(ground.bao.write_data, path, data=as_0_4_0)
         notes, (skipped,) = await audit(await token_with(ground, policy.replace("config/", "other/")))
-        assert (notes, f"the token may not read {path}" in skipped) == ([], True)
+        assert (notes, f"the token is not allowed to read {path}" in skipped) == ([], True)
         await shell.run(await command_of_note("read-only", "timeouts", "tls=preferred"))
         assert (await asyncio.to_thread(ground.bao.read, path))["data"] == current
         assert await audit() == ([], [])

@@ -55,7 +55,7 @@ async def test_explain_names_every_child_of_a_service_and_a_database_but_no_secr
     assert scene.stage.secrets >= set(passwords), "what is printed is compared with them"
 
     said = await scene.run("explain", "MariaDBDatabase", f"team-a/{scene.database}", columns=100)
-    children = said.out.partition("Children")[2].partition("Run (")[0]
+    children = said.out.partition("Children")[2].partition("Workflow run (")[0]
     for kind in ("Database", "ExternalSecret", "VaultDynamicSecret", "Secret", "Lease"):
         assert any(line.startswith(kind) for line in children.splitlines()), kind
     assert f"team-a/{scene.database}-credentials" in children
@@ -65,7 +65,7 @@ async def test_explain_names_every_child_of_a_service_and_a_database_but_no_secr
 
 async def test_missing_order_context_or_kubeconfig_is_reported_in_one_sentence(scene: Scene) -> None:
     said = await scene.run("explain", "KeystoneProject", "team-a/no-such-order")
-    assert (said.code, said.out.count("there is no such order")) == (1, 1)
+    assert (said.code, said.out.count("order not found")) == (1, 1)
     for words in (("resync", "KeystoneProject"), ("rotate",)):
         said = await scene.run(*words, "team-a/no-such-order")
         assert said.code == 1

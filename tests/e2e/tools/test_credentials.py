@@ -32,13 +32,13 @@ async def test_only_an_orders_own_secret_is_printed_and_only_with_the_right_to_i
             assert (await run(here, "credentials", order.workflow_id, "password")).out == delivered["password"]
 
         await rival.place()
-        await rival.wait_for_message("DeliveryReady", "holds the credential of KeystoneService")
+        await rival.wait_for_message("DeliveryReady", "contains the credential of KeystoneService")
         read = [{"apiGroups": ["c5c3.io"], "resources": ["*"], "verbs": ["get"]}]
         await kube.grant(here, "management", "viewer", role="stack:viewer", rules=read)
         for words, login, code, text in (
-            ((rival.workflow_id,), "admin", 1, "has delivered no Secret (DeliveryRefused"),
+            ((rival.workflow_id,), "admin", 1, "has not delivered a Secret (DeliveryRefused"),
             ((user.workflow_id, "token"), "admin", 1, "clouds.yaml, password"),
-            ((user.workflow_id,), "viewer", 1, "you may not read the Secret"),
+            ((user.workflow_id,), "viewer", 1, "you do not have permission to read the Secret"),
             ((f"{user.workflow_id}@edge-1",), "admin", 2, "--context"),
             (("KeystoneProject:team-a/any",), "admin", 2, "KeystoneService, MariaDBDatabase, KeystoneUser"),
         ):

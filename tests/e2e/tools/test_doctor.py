@@ -27,12 +27,20 @@ async def test_doctor_reports_no_failure_on_a_healthy_stack(real_stack: Stage) -
         said = await run(real_stack.stack, "doctor", "-o", "json", "--stuck-after", "3600", page="doctor-json")
         assert failed(said) == []
         assert {each["state"] for each in said.json["checks"] if each["area"] == "versions"} == {"ok"}
-        assert found(said, "workers poll")["text"].count("worker@") <= 1, "stopped workers are not listed"
+        assert found(said, "workers are polling")["text"].count("worker@") <= 1, "stopped workers are not listed"
         assert (said.code, said.json["healthy"]) == (0, True)
-        for words in (("search attributes",), ("workers poll", "and answer"), ("kinds are served at the versions",),
-                      ("renews the Lease", "watcher"), ("CobaltCore is not running",), ("edge-1 answers",),
-                      ("ServiceAccount c5c3-system/c5c3-operator has all",), ("edge-1's registration has all",),
-                      ("no child and no claim is left",), ("OpenBao at",)):  # fmt: skip
+        for words in (
+            ("search attributes",),
+            ("workers are polling", "and responding"),
+            ("CRDs are installed with the required API versions",),
+            ("is renewing the Lease", "watcher"),
+            ("CobaltCore is not running",),
+            ("connected to edge-1",),
+            ("ServiceAccount c5c3-system/c5c3-operator has all",),
+            ("the kubeconfig for edge-1 has all",),
+            ("no orphaned child objects or name claims",),
+            ("OpenBao at",),
+        ):
             assert [each for each in said.json["checks"] if all(word in each["text"] for word in words)], words
         for columns in (80, 160):
             shown = await run(real_stack.stack, "doctor", columns=columns)
@@ -47,16 +55,18 @@ async def test_doctor_checks_the_operators_rights_only_if_the_user_may_ask_about
     began = time.time()
     said = await run(real_stack.stack, "doctor", "-o", "json", user="operator")
     real_stack.provoke(began, time.time())  # it asks for more than the product does, and is refused
-    assert found(said, "the API server answers")["text"].endswith("system:serviceaccount:c5c3-system:c5c3-operator")
+    assert found(said, "connected to the API server")["text"].endswith(
+        "system:serviceaccount:c5c3-system:c5c3-operator"
+    )
     assert found(said, "ServiceAccount c5c3-system/c5c3-operator has all")["state"] == "ok"
-    assert found(said, "other kinds are served at the versions")["state"] == "ok"
-    assert not [each for each in said.json["checks"] if "you may not list leases" in each["text"]]
+    assert found(said, "other CRDs are installed with the required API versions")["state"] == "ok"
+    assert not [each for each in said.json["checks"] if "you are not allowed to list leases" in each["text"]]
 
     read = [{"apiGroups": ["c5c3.io"], "resources": ["*"], "verbs": ["get", "list"]}]
     await kube.grant(real_stack.stack, "management", "reader", role="stack:reader", rules=read)
     said = await run(real_stack.stack, "doctor", "-o", "json", user="reader")
-    told = found(said, "you may not ask what")
-    assert (told["state"], "worker's pod" in told["remedy"]) == ("warn", True)
+    told = found(said, "you are not allowed to check the permissions of")
+    assert (told["state"], "worker pod" in told["remedy"]) == ("warn", True)
     assert found(said, "not checked", "c5c3-orders-watcher")["state"] == "warn"
 
 
@@ -65,7 +75,7 @@ async def test_doctor_reports_an_unreachable_temporal_and_an_unprepared_namespac
     with closed_port() as address:
         said = await run(here, "doctor", "-o", "json", "--temporal-address", address)
     assert said.code == 1
-    assert found(said, f"Temporal at {address} does not answer")["state"] == "fail"
+    assert found(said, f"Temporal at {address} is unreachable")["state"] == "fail"
     said = await run(here, "doctor", "-o", "json", "--temporal-namespace", "no-such-one")
     assert "temporal operator namespace create" in found(said, "has no namespace 'no-such-one'")["text"]
 
@@ -75,7 +85,7 @@ async def test_doctor_reports_an_unreachable_temporal_and_an_unprepared_namespac
     assert "search-attribute create" in told["remedy"]
     assert "--name OrderReason --type Keyword" in told["remedy"]
     assert "--name OrderReady" not in told["remedy"]
-    assert found(said, "no worker polls the task queue c5c3-orders")["state"] == "fail"
+    assert found(said, "no worker is polling the task queue c5c3-orders")["state"] == "fail"
 
 
 def here_of(stage: Stage) -> str:

@@ -49,7 +49,7 @@ async def test_each_effect_of_a_keystoneservice_is_logged_once(
     await service.delete()
     await service.gone()
     done = await log.effects(service.workflow_id)
-    once = ("asked for the next password", "finalizer set", "finalizer released",
+    once = ("requested a new password", "finalizer set", "finalizer released",
             "child created PushSecret", "child created ExternalSecret", "child created RoleAssignment")  # fmt: skip
     assert {what: done[what] for what in once} == dict.fromkeys(once, 1)
     assert done["child created Endpoint"] == 2  # the order's, and the search for others' before the deletion

@@ -125,12 +125,12 @@ async def test_unusable_admin_login_is_refused_in_one_line_with_the_cause(real_s
     async with administrator(real_stack, "member") as member:
         with closed_port() as address:
             causes = {
-                "refuses the login": with_auth(admin, password="not the password"),
+                "rejected the credential": with_auth(admin, password="not the password"),
                 "lacks the role admin": member.cloud(),
                 f"the region 'West' has no public identity endpoint: set region_name or OS_REGION_NAME to one of {keystone.REGION}": admin.cloud(region_name="West"),  # noqa: E501
                 "is not trusted": admin.cloud(cacert=None, verify=False),
-                "has no project": with_auth(admin, ["project_name", "project_domain_name"]),
-                "does not answer": with_auth(admin, auth_url=f"https://{address}"),
+                "is not scoped to a project": with_auth(admin, ["project_name", "project_domain_name"]),
+                "is unreachable": with_auth(admin, auth_url=f"https://{address}"),
             }  # fmt: skip
             for cause, cloud in causes.items():
                 printed = await init(admin, tmp_path, mine=cloud)
