@@ -41,6 +41,22 @@ _COMMON_FIELDS = {
 }
 _COMMON_RULES = ("metadata.name", "controlPlaneRef.", "rotation.")
 """The beginnings of the common rules' messages."""
+_RESTATEMENTS = (
+    (r"spec\.(\S+?)(\.name)?: \S+ is immutable", r"\1", "Immutable."),
+    (r"spec\.(\S+): \S+ is immutable", r"\1", "Cannot be set, changed or removed after creation."),
+    (r"spec: (\w+) and (\w+) are immutable", r"\2", r"Set either \1 or \2. Immutable."),
+    (r"spec: exactly one of (\w+) and (\w+) is required", r"\1", r"Set either \1 or \2."),
+    (r"spec: (\w+) is required when target is (\w+)", r"\1", r"Required for the target \2."),
+    (r"spec\.(\S+): \S+ is at most (\d+)$", r"\1", r"The maximum is \2."),
+    (r"spec\.(\S+): \S+ needs (\w+): true", r"\1", r"Allowed only if \2 is true."),
+    (r"spec\.(\S+): \S+ is not allowed with (\w+): true", r"\1", r"Not allowed if \2 is true."),
+    (r"spec\.(\S+): the identity catalog entry", r"\1", "It cannot be identity."),
+    (r"spec: (\w+) is required, and forbidden when (.+)", r"\1", r"Forbidden if \2, and required otherwise."),
+)
+"""Each entry has a pattern for a rule's "path: message", a field, and the words that state the rule in its description.
+
+If a description loses those words, the rule appears under Validation again.
+"""
 _OMITTED = ("apiVersion", "kind", "metadata")
 _BOUNDS = (
     ("minLength", "at least {} characters"),
@@ -102,20 +118,33 @@ def plane_fields(*selectors: str) -> str:
 
 
 def rules(plural: str) -> str:
-    """Returns a table with the messages of the CRD's CEL rules, and of its admission policy if it has one."""
+    """Returns a Validation section, with the messages of the rules that the field tables do not already state."""
     common = _common_messages()
     kind = definition(plural)["spec"]["names"]["kind"]
     rows = []
-    shared = []
+    has_common = False
     for path, rule in validations(plural):
-        about = f"`{path}`" if path else "Entire object"
         if rule["message"].replace(kind, "KIND") in common:
-            shared.append(about)
-        else:
-            rows.append((about, _text(rule["message"])))
-    if shared:
-        rows.append((", ".join(dict.fromkeys(shared)), "See the [common rules](common.md#validation)."))
-    return _table(("Field", "Error message"), rows)
+            has_common = True
+        elif not restatement(plural, path, rule["message"]):
+            rows.append((f"`{path}`" if path else "Entire object", _text(rule["message"])))
+    text = "The API server validates a manifest against the [spec](#spec)"
+    if has_common:
+        text += " and the [common rules](common.md#validation)"
+    if not rows:
+        return f"{text}.\n"
+    return f"{text}. It also enforces these rules:\n\n{_table(('Field', 'Error message'), rows)}"
+
+
+def restatement(plural: str, path: str, message: str) -> tuple[str, str] | None:
+    """Returns the field whose description already states a rule, and the words that state it."""
+    descriptions = {row.path: row.meaning for row in _rows(plural, "spec")}
+    for pattern, field_template, words_template in _RESTATEMENTS:
+        if match := re.match(pattern, f"{path}: {message}"):
+            field, words = match.expand(field_template), match.expand(words_template)
+            if words in descriptions.get(field, ""):
+                return field, words
+    return None
 
 
 def common_rules() -> str:

@@ -58,8 +58,21 @@ def test_every_rule_of_a_definition_is_shown(plural: str) -> None:
     assert len(messages) == written
     kind = generate.definition(plural)["spec"]["names"]["kind"]
     shown = plain(with_common(generate.rules(plural), generate.common_rules().replace("KIND", kind)))
-    assert [message for message in messages if message not in shown] == []
+    described = {row[0].strip("`"): row[3] for row in rows(generate.fields(plural, "spec"))}
+    for path, rule in generate.validations(plural):
+        if rule["message"] not in shown:
+            stated = generate.restatement(plural, path, rule["message"])
+            assert stated, rule["message"]
+            field, words = stated
+            assert words in described[field]
     assert all(what and said for what, said in rows(generate.rules(plural)))
+
+
+def test_validation_omits_a_rule_only_if_the_description_of_its_field_states_it() -> None:
+    section = generate.rules("keystoneapplicationcredentials")
+    assert [row[0] for row in rows(section)][2:] == ["`spec.accessRules`"]
+    assert not generate.restatement("keystoneprojects", "spec.description", "description is immutable")
+    assert not generate.restatement("keystoneusers", "spec.passwordGeneration", "passwordGeneration is at most 10")
 
 
 def test_a_kind_keeps_only_the_fields_that_differ_from_the_common_ones() -> None:
@@ -108,7 +121,7 @@ def test_every_setting_is_in_one_table() -> None:
 
 def test_settings_row_shows_default_and_bounds() -> None:
     (row,) = [row for row in rows(generate.settings("worker")) if row[0] == "`C5C3_MAX_CONCURRENT_ACTIVITIES`"]
-    assert row[1:] == ["`16`", "How many steps run at once.", "from 1 to 10000"]
+    assert row[1:] == ["`16`", "The maximum number of concurrent activities.", "At least 1, at most 10000"]
 
 
 def test_the_pages_have_the_current_tables() -> None:
