@@ -78,7 +78,7 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
                 help="The namespace of that ServiceAccount. Default: %(default)s.",
             )
         if name.endswith("-tenant"):
-            step.add_argument("namespace", help="Namespace of the ControlPlane, or in which to create the store.")
+            step.add_argument("namespace", help="Namespace of the ControlPlane, or the namespace for the new store.")
             step.add_argument("--kubeconfig", required=True, metavar="FILE", help="Management cluster kubeconfig.")
             step.add_argument("--context", metavar="NAME", help="Kubeconfig context. Default: the current context.")
             step.add_argument("--kubectl", default="kubectl", help="Path to the kubectl binary.")

@@ -77,7 +77,7 @@ def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) ->
     name = spec.effective_name(order.name)
     command = projects.assign_command(order, plane, name, plane.admin_domain)
     remedy = (
-        "Existing projects are not adopted automatically. For a new project, order a different projectName. To use the"
+        "Existing projects are never adopted. For a new project, order a different projectName. To use the"
         f" existing project, set existing: true and ask the platform team to run `{command}`."
     )
     return probing.Probed(

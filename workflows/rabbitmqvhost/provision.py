@@ -181,9 +181,9 @@ def _describe_loss(users: Users) -> str:
     if not users.live:
         return ""
     if users.ended(users.live):
-        return f"the User or Permission of generation {users.live} is missing; rotating"
+        return f"the User or Permission of generation {users.live} is lost; rotating"
     if not users.has_secret(users.live):
-        return f"the password of generation {users.live} is missing; rotating"
+        return f"the password of generation {users.live} is lost; rotating"
     return ""
 
 

@@ -110,7 +110,7 @@ def _create_for_stray(topology: Topology, number: int, seen: Seen) -> list[Write
     """Creates the Secret, and then the User, whose deletion removes a stray from the broker."""
     for body in (topology.secret(number, STRAY), topology.user(number, STRAY)):
         if seen.of(body) is None:
-            return [write(Act.CREATE, body, log="removing an orphaned RabbitMQ user")]
+            return [write(Act.CREATE, body, log="removing a stray vhost user generation")]
     return []
 
 

@@ -330,4 +330,4 @@ def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None
     if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
         owner = provision.taken_by(ctx.order, seen) or "the server"
         details = {**ctx.log, "takenBy": owner, "schema": ctx.order.schema_name}
-        _log.info("the requested schema name is taken on the shared MariaDB", extra=details)
+        _log.info("the database an order names is taken on the shared MariaDB", extra=details)

@@ -895,10 +895,7 @@ async def test_role_left_in_openbao_is_logged_only_once_during_a_long_teardown(
     while await ordering.find(ref) is not None:
         await ordering.world.torn_down(ref)
     role = manifests.role_name(ref, ordering.world.plane_ns)
-    text = (
-        f'the OpenBao client certificate is missing; leaving database role "{role}" in place,'
-        " so its users stay valid until their leases expire"
-    )
+    text = f'the OpenBao client certificate is gone; leaving database role "{role}" to its TTLs'
     assert [record.message for record in caplog.records].count(text) == 1
     assert ordering.openbao.roles.keys() == {role}
 

@@ -75,10 +75,7 @@ async def test_without_the_client_certificate_teardown_leaves_the_role_and_logs_
         await order.delete()
         await order.gone()
         assert await witness.asked() == []
-        text = (
-            f'the OpenBao client certificate is missing; leaving database role "{order.role}" in place,'
-            " so its users stay valid until their leases expire"
-        )
+        text = f'the OpenBao client certificate is gone; leaving database role "{order.role}" to its TTLs'
         lines = [json.loads(line) for line in real_stack.log("worker").splitlines() if line.startswith("{")]
         assert len([one for one in lines if one["message"] == text]) == 1
         assert await ground.role(order.role) is not None

@@ -159,7 +159,7 @@ async def test_taken_or_reserved_schema_is_refused_without_naming_its_owner(real
     taken = [
         one["takenBy"]
         for one in lines
-        if one["message"] == "the requested schema name is taken on the shared MariaDB"
+        if one["message"] == "the database an order names is taken on the shared MariaDB"
         and one["order"] == second.workflow_id
     ]
     assert taken[0] == f"Database {ground.namespace}/{first.prefix}-database"

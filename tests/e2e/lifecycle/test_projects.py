@@ -112,7 +112,7 @@ async def test_an_existing_project_survives_and_other_domains_do_not_collide(rea
     try:
         await asyncio.gather(taken.place(), elsewhere.place())
         said = await taken.reads("ProjectCollision")
-        assert "not adopted automatically" in said["message"]
+        assert "never adopted" in said["message"]
         assert await taken.managed() is None
         live = await elsewhere.is_ready()
         assert live["status"]["projectID"] != namesake["id"]

@@ -76,8 +76,7 @@ async def test_orders_recover_from_an_outage_without_adopting_foreign_projects(r
 
         said = await collides.reads("ProjectCollision", seconds=120)
         assert (
-            "Existing projects are not adopted automatically. For a new project, order a different projectName."
-            in said["message"]
+            "Existing projects are never adopted. For a new project, order a different projectName." in said["message"]
         )
         await until(collides.managed, lambda child: child is None)  # Keystone refused the name, so the child goes
         await collides.delete()

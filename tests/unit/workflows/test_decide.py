@@ -163,7 +163,7 @@ def test_a_wait_on_an_external_plane_names_its_cause() -> None:
 @pytest.mark.parametrize("conditions", [(AVAILABLE, SUCCESS), stopped(AMBIGUOUS)])
 def test_existing_project_is_never_taken_over(conditions: tuple[dict[str, Any], ...]) -> None:
     message = expect(ask(probe=probe(*conditions)), "ProjectCollision")
-    for part in ("'billing'", "'Default'", "not adopted automatically", "projectName"):
+    for part in ("'billing'", "'Default'", "never adopted", "projectName"):
         assert part in message
 
 

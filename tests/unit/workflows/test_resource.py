@@ -110,7 +110,7 @@ def test_foreign_project_that_korc_adopted_after_ours_vanished_is_left_alone() -
     theirs = tagged(AVAILABLE, SUCCESS, tag=None, recorded=False, id_="p-2")
     decision = decide_on(theirs, known="p-1")
     assert decision.verdict.reason == "ProjectCollision"
-    for part in ("'billing'", "(p-1) no longer exists", "p-2", "not adopted automatically"):
+    for part in ("'billing'", "(p-1) no longer exists", "p-2", "never adopted"):
         assert part in decision.verdict.message
     assert acts(decision) == [(Act.DETACH, PROJECT)]
     assert decision.writes[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"

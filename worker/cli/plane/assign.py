@@ -311,7 +311,7 @@ def _remaining_services(plane: ControlPlane, namespaces: Sequence[str]) -> list[
         if namespace in plane.spec.korc.service_registrations.allowed_namespaces:
             remedy = f"Add --withdraw-services {namespace}"
         else:
-            remedy = "This is always allowed in the namespaces of the ControlPlane and its own services"
+            remedy = "This cannot be turned off for the namespaces of the ControlPlane and its own services"
         warnings.append(f"warning: {namespace} may still order KeystoneServices, which can request any role. {remedy}")
     return warnings
 

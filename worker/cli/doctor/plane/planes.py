@@ -73,7 +73,7 @@ def _duplicates(plane: ControlPlane) -> list[Check]:
     if not places:
         return []
     text = f"{plane.key}: namespaceAssignments has several entries for {some(places, 20)}; only the first applies"
-    return [warn(AREA, text, f"remove the duplicates: c5c3-orders plane assign {plane.key} {' '.join(places[:20])}")]
+    return [warn(AREA, text, f"keep only the first: c5c3-orders plane assign {plane.key} {' '.join(places[:20])}")]
 
 
 def _unversioned_address(plane: ControlPlane) -> list[Check]:
