@@ -126,7 +126,7 @@ async def _run_statement(ctx: StepContext, bao: Bao) -> Decision:
     if not issued.verdict.status:
         return issued
     if ctx.inputs.order.paused:
-        return Decision(verdict=database.not_onboarded(plane, "the ControlPlane is paused"))
+        return Decision(verdict=database.unchecked_while_paused())
 
     secret = await ctx.management.get(SECRET, plane.namespace, CLIENT)
     pair = {key: text_of(secret, key).encode() for key in CLIENT_KEYS}

@@ -90,6 +90,11 @@ def checking_role(plane: ControlPlane) -> tuple[str, Role]:
     return f"order.{plane.namespace}.plane-check", role
 
 
+def unchecked_while_paused() -> Verdict:
+    message = "The connection from OpenBao to MariaDB is not tested while the ControlPlane is paused. Unpause it."
+    return not_ready(_TYPE, reasons.WAITING_FOR_ONBOARDING, message)
+
+
 def not_onboarded(plane: ControlPlane, cause: str) -> Verdict:
     command = f"c5c3-orders openbao setup-database-tenant {plane.namespace} {plane.metadata.name}"
     command += f" --kubeconfig FILE {LOGIN_OPTIONS}"

@@ -16,6 +16,7 @@ from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
+from worker.cli import kubeconfig
 from worker.cli.doctor.orders import lockouts as doctor
 from worker.cli.errors import NotDone
 from worker.cli.revoke import revoke
@@ -28,9 +29,10 @@ from workflows.lockout.decide import RESTORED_SECONDS
 from workflows.registry import REGISTRY
 
 
-async def command(story, namespace="team-a", **options):
+async def command(story, namespace="team-a", context=None, **options):
     """Runs `revoke`, by default without waiting. Returns the exit code."""
     reach = SimpleNamespace(registry=REGISTRY, clusters=AsyncMock(return_value=story.world.clusters))
+    reach.settings = SimpleNamespace(cluster_options=kubeconfig.options(None, context))
     given = {"cluster": "", "plane": None, "undo": False, "disable_projects": False, "yes": True, "output": "text"}
     return await revoke.run(reach, namespace=namespace, **({"timeout": 0} | given | options))
 
@@ -426,3 +428,9 @@ async def test_unresponsive_worker_and_a_failed_lockout_pass_are_reported(story,
     assert "not allowed" in json.loads(capsys.readouterr().out)["lockouts"][0]["trouble"]
     (check,) = await doctor.checks(story.admin)
     assert "is not complete" in check.text
+
+
+@story_test
+async def test_suggested_undo_reaches_the_same_cluster(story, capsys):
+    await command(story, context="prod eu")
+    assert capsys.readouterr().out.endswith("c5c3-orders revoke team-a --undo --context 'prod eu'\n")

@@ -32,7 +32,7 @@ async def korcs_cloud(management: Cluster, plane: ControlPlane) -> AsyncIterator
     name = plane.managed_cred_ref["secretName"]
     secret = await management.get(SECRET, plane.namespace, name)
     if secret is None:
-        raise NotDone(f"the admin credential Secret {name} does not exist: log in with --os-cloud")
+        raise NotDone(f"the admin credential Secret {name} does not exist. The audit can use --os-cloud instead")
     with cloud_in(secret.get("data") or {}, plane.cloud_name) as cloud:
         yield cloud
 

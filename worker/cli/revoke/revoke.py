@@ -7,6 +7,7 @@ an interruption. A request that fails in one namespace does not stop those in th
 from __future__ import annotations
 
 import asyncio
+import shlex
 import sys
 import time
 from collections.abc import Sequence
@@ -134,7 +135,8 @@ async def run(
     if output in show.DATA:
         show.data(result, output)
     else:
-        _show(result, requests, place(namespace, cluster), plane)
+        options = (*(("--plane", plane) if plane else ()), *reach.settings.cluster_options)
+        _show(result, requests, place(namespace, cluster), options)
     return 0 if result.complete else 1
 
 
@@ -283,7 +285,7 @@ def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
     return (*enabled, other_roles, _SHARED_ROLES, *events, _TOKENS, _DELETIONS)
 
 
-def _show(result: Revoked, requests: Sequence[_Request], tenant: str, plane: str | None) -> None:
+def _show(result: Revoked, requests: Sequence[_Request], tenant: str, undo_options: Sequence[str]) -> None:
     if not requests:
         print(f"{tenant} is not revoked. If its Lease was deleted manually, revoke it again and then use --undo.")
         return
@@ -301,7 +303,7 @@ def _show(result: Revoked, requests: Sequence[_Request], tenant: str, plane: str
     print("What remains:")
     for sentence in result.stays:
         print(plain(f"- {sentence}"))
-    print(plain(f"To restore access: {requests[0].lockout.undo_command}" + (f" --plane {plane}" if plane else "")))
+    print(plain(f"To restore access: {requests[0].lockout.undo_command} {shlex.join(undo_options)}"))
 
 
 def _show_access(access: Access, *, undo: bool) -> None:
