@@ -66,7 +66,10 @@ class Enforcer:
             except (Failure, BadKubeconfig, Unregistered) as error:
                 report = report.model_copy(update={"trouble": shortened(str(error))})
             except Exception as error:  # its text may quote a Secret, and the command must not wait without a reason
-                _log.error("lockout reconciliation failed at\n%s", "".join(traceback.format_tb(error.__traceback__)))
+                _log.error(
+                    "processing a `c5c3-orders revoke` request failed at\n%s",
+                    "".join(traceback.format_tb(error.__traceback__)),
+                )
                 trouble = f"unexpected {type(error).__name__}; see the worker's log"
                 report = report.model_copy(update={"trouble": trouble})
             if report != lockout.report:

@@ -84,7 +84,9 @@ class Passes:
         except (Conflict, StepExpired):
             return [Access(order=named, what=cutoff.purpose, message="This step will be retried.")]
         except (ClusterError, OpenBaoError, ChangedBack, ApplicationError) as error:
-            _log.warning("lockout step failed: %s", error, extra={"order": order.workflow_id})
+            _log.warning(
+                "a step of a `c5c3-orders revoke` request failed: %s", error, extra={"order": order.workflow_id}
+            )
             return [Access(order=named, what=cutoff.purpose, message=str(error))]
         return [access.model_copy(update={"order": named}) for access in progress.accesses]
 
@@ -144,8 +146,8 @@ class _LockoutGuard(WriteGuard):
         lease = await self._home.reads.after(self._begun, LEASE, self._ref.namespace, self._ref.name)
         current = Lockout.of(lease) if lease else None
         if current is None or current.uid != self._lockout.uid or current.undo != self._lockout.undo:
-            raise Moved(f"the request on Lease {self._ref.key} has changed")
+            raise Moved(f"the revocation request in Lease {self._ref.key} has changed")
         if current.phase in (LockoutPhase.RESTORING, LockoutPhase.RESTORED):
             raise Moved(
-                f"another attempt has finished the undo on Lease {self._ref.key}"
+                f"another attempt has already undone the revocation recorded in Lease {self._ref.key}"
             )  # the orders have new credentials

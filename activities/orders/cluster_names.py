@@ -40,10 +40,10 @@ _LISTED_SECONDS = 30.0
 class Match(Enum):
     """Whether another registration leads to the same order."""
 
-    SAME = "it finds the order with the same uid"
-    DIFFERENT = "it finds no such order, so it is taken for another cluster"
-    OUTSIDE = "it is limited to other namespaces"
-    UNKNOWN = "its cluster did not answer"
+    SAME = "both cluster registrations find the order with the same UID, so they are the same cluster"
+    DIFFERENT = "the other registered cluster does not have this order, so it is treated as a different cluster"
+    OUTSIDE = "the other cluster registration does not include the order's namespace"
+    UNKNOWN = "the other registered cluster did not respond"
 
 
 class AnotherName(Exception):
@@ -98,7 +98,11 @@ class ClusterNames:
                 return current
             if transfer_claim:
                 await self._take_over(lease, order.plane_namespace, ref)
-                _log.info("took over its claim from %s", holder.workflow_id, extra={"order": ref.workflow_id})
+                _log.info(
+                    "took over ownership of the order's resource from %s, which used another cluster name",
+                    holder.workflow_id,
+                    extra={"order": ref.workflow_id},
+                )
 
         # The claim's labels keep the cluster name under which the claim and the children were created.
         labelled = order_named(ref.kind, lease["metadata"].get("labels") or {})
@@ -144,9 +148,9 @@ class ClusterNames:
         match = await self._match(own, other, ref, uid)
         if match is Match.UNKNOWN:
             raise AnotherName(
-                f"{holder.workflow_id} has claimed the resource in this order's status, and cluster {holder.cluster} is"
-                f" unreachable, so the operator makes no changes. If {ref.cluster} is the same cluster under another"
-                f" name, delete the Secret that registers {holder.cluster}."
+                f"{holder.workflow_id} is recorded as the owner of this order's resource, and cluster"
+                f" {holder.cluster} is unreachable, so the operator makes no changes. If {ref.cluster} is the same"
+                f" cluster under another name, delete the Secret that registers {holder.cluster}."
             )
         return match is not Match.DIFFERENT
 

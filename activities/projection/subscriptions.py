@@ -126,4 +126,4 @@ async def _optional(read: Awaitable[object], seconds: float) -> None:
         async with asyncio.timeout(seconds):
             await read
     except (ClusterError, TimeoutError) as error:
-        _log.debug("a read during a wait failed: %s", error)
+        _log.debug("could not read a Kubernetes object while waiting for it to change: %s", error)

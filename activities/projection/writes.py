@@ -166,7 +166,9 @@ class Writer:
         try:
             patched = await cluster.patch(*write.key, stamp)
         except ClusterError as error:
-            _log.info("could not annotate the child after clearing its error: %s", error, extra=self._extra(write))
+            _log.info(
+                "could not annotate the K-ORC object after clearing its error: %s", error, extra=self._extra(write)
+            )
         self._reader.written(write.key, patched)
 
     async def _patch(self, write: Write, live: Child, *, exact: bool) -> None:

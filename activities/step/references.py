@@ -21,8 +21,8 @@ from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
 _NAME = re.compile("[a-z0-9][a-z0-9.-]*")
 _UNDO = (
-    "If this deletion was a mistake, you can undo it: pause this order, check that those orders still exist, remove its"
-    " finalizer, and apply it again (docs/how-to/deletions.md)."
+    "If this deletion was a mistake, you can undo it: pause this order, check that the orders that refer to it still"
+    " exist, remove this order's finalizer, and apply it again (docs/how-to/deletions.md)."
 )
 
 

@@ -151,7 +151,9 @@ def _check_source(delivery: Delivery, seen: Seen) -> Decision | None:
     if not state.ready or state.child is None:
         return _not_ready(state)
     if not includes(state.child.data, delivery.content):
-        return _unsynced(f"{mention(delivery.source)} is out of date.", write(Act.APPLY, delivery.source))
+        return _unsynced(
+            f"{mention(delivery.source)} is out of date and is being updated.", write(Act.APPLY, delivery.source)
+        )
     return None
 
 

@@ -38,7 +38,7 @@ class _Pushes(Retrying):
         body = reference_to(child)
         if not (store.deletes_copy(child) and Key.of(body) in sweep.seen.stranded):
             return ()
-        log = "detached a PushSecret whose store no longer exists; its data remains in OpenBao"
+        log = "unblocked the deletion of a PushSecret whose store no longer exists; its data remains in OpenBao"
         return (patch(body, {"spec": {"deletionPolicy": "None"}}, act=Act.DETACH, log=log),)
 
 

@@ -49,7 +49,8 @@ def release(push: Child | None) -> tuple[Write, ...]:
 def decide_restored(push: Child) -> ChildState:
     """Undoes `release`. Returns READY once deleting the PushSecret would delete its backup again."""
     message = (
-        "it was detached from a deleted secret store, and External Secrets has not resumed managing its backup yet"
+        "the PushSecret's secret store was deleted earlier, and External Secrets has not resumed managing its backup"
+        " yet"
     )
     if is_released(push):
         writes = (patch(reference_to(push), {"spec": {"deletionPolicy": "Delete"}}),)
@@ -64,10 +65,10 @@ def describe_deleted(store: Child) -> str:
     """Returns why a deleted store still exists, and the remedy. The text follows the store's name in a message."""
     patching = """--type merge -p '{"metadata":{"finalizers":null}}'"""
     return (
-        "is being deleted. External Secrets blocks the deletion while PushSecrets use the store. Orders detach their"
-        " PushSecrets automatically. If a paused order or another PushSecret still blocks the deletion, run"
-        f" `{_kubectl('patch', store)} {patching}`. If c5c3-orders manages the ControlPlane, it then recreates the"
-        " store."
+        "is being deleted. External Secrets blocks the deletion while PushSecrets use the store. The operator"
+        " updates the PushSecrets of orders so that they stop blocking it. If a paused order or another PushSecret"
+        f" still blocks the deletion, run `{_kubectl('patch', store)} {patching}`. If c5c3-orders manages the"
+        " ControlPlane, it then recreates the store."
     )
 
 
@@ -77,7 +78,10 @@ def describe_recheck(store: Child) -> str:
     It is for stores that the product may not write, and so cannot wake.
     """
     command = f"{_kubectl('annotate', store)} --overwrite force-sync=$(date +%s)"
-    return f"External Secrets checks it again within seven minutes, or immediately after you run `{command}`."
+    return (
+        "External Secrets checks the secret store again within seven minutes, or immediately after you run"
+        f" `{command}`."
+    )
 
 
 def _kubectl(verb: str, store: Child) -> str:

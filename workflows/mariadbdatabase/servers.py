@@ -15,9 +15,9 @@ MAY_STAY_OPEN = "Connections of the revoked logins may stay open"
 class Fault(Enum):
     """The reason why a server has not confirmed. Each value continues a sentence that names the servers."""
 
-    NOT_SET_UP = f"where OpenBao has no connection until the platform team repeats {ONBOARDING}"
+    NOT_SET_UP = f"where OpenBao has no connection configured until the platform team reruns {ONBOARDING}"
     UNANSWERED = "where OpenBao's statements failed or timed out, so the credentials may still work there"
-    REFUSED = "where OpenBao's user may not close connections"
+    REFUSED = "where OpenBao's user lacks permission to close connections"
     LAGS = "where the credentials still work until replication has caught up"
 
     @property
@@ -35,6 +35,7 @@ def describe_unconfirmed(faults: Mapping[Server, Fault]) -> str:
     if not places:
         return ""
     return (
-        f"{MAY_STAY_OPEN} {', and '.join(places)}. Once that is fixed, repeat `rotate --now` or `revoke` to close them."
-        " Until then, only the database administrator can close them (SHOW PROCESSLIST, KILL)."
+        f"{MAY_STAY_OPEN} {', and '.join(places)}. Once that is fixed, repeat the `rotate --now` or `revoke` command"
+        " to close the connections. Until then, only the database administrator can close them (SHOW PROCESSLIST,"
+        " KILL)."
     )

@@ -146,7 +146,8 @@ def _check_successor(users: Users, number: int, vhost: Obstacle | None) -> Obsta
         return replace(vhost, writes=())  # the user waits for the vhost, whose writes the caller already has
     if users.is_unusable(number):
         return Obstacle(
-            reasons.WAITING_FOR_USER, f"Generation {number} is being recreated because its password is missing."
+            reasons.WAITING_FOR_USER,
+            f"The new RabbitMQ user (generation {number}) is being recreated because its password is missing.",
         )
     if secret := _check_secret(users, number):
         return secret
@@ -170,7 +171,7 @@ def _check_secret(users: Users, number: int) -> Obstacle | None:
         return _obstacle_of(unwritable, reasons.WAITING_FOR_USER)
     if users.has_secret(number):
         return None
-    message = f"Generation {number} is about to be created."
+    message = f"A new RabbitMQ user (generation {number}) is about to be created."
     if live is not None:  # it has no password, and is immutable
         return Obstacle(reasons.WAITING_FOR_USER, message, (write(Act.DELETE, secret),))
     return Obstacle(reasons.WAITING_FOR_USER, message, (write(Act.CREATE, secret, log=_describe_loss(users)),))
@@ -196,7 +197,9 @@ def _check_live(users: Users, successor: Obstacle | None) -> Obstacle | None:
         loss = "is missing its password"
     if loss:
         cause = successor or Obstacle(reasons.WAITING_FOR_USER, "")
-        return Obstacle(cause.reason, f"Generation {users.live} {loss}. {cause.message}".strip())
+        return Obstacle(
+            cause.reason, f"The current RabbitMQ user (generation {users.live}) {loss}. {cause.message}".strip()
+        )
 
     # Only an edit of a child counts, not its status, because a restart of the broker turns that False.
     topology = users.terms.topology
@@ -229,7 +232,7 @@ def _ready(users: Users, successor: Obstacle | None, removing: Removing, *, is_r
     now = users.seen.now
     sentences = [f"User {users.id_of(users.live)!r} can connect to vhost {terms.topology.vhost_name!r} on {terms.bus}."]
     if successor is not None:
-        sentences.append(f"Generation {users.wanted} is being created. {successor.message}")
+        sentences.append(f"A new RabbitMQ user (generation {users.wanted}) is being created. {successor.message}")
     sentences += _describe_older_users(users)
 
     dates = [users.next_date, *(old.until for old in users.old_users.values())]
@@ -264,8 +267,9 @@ def _describe_older_users(users: Users) -> list[str]:
         sentences.append(f"User {users.id_of(users.previous)!r} stays valid until {until}{cut_off}.")
     if connected := _connected(users):
         sentences.append(
-            f"Clients have not reloaded the Secret, so these users are kept: {', '.join(connected)}. Restart the"
-            f" clients, or set spec.passwordGeneration to {users.live} to disconnect them."
+            "Clients have not reloaded the Secret, so these previous RabbitMQ users are kept:"
+            f" {', '.join(connected)}. Restart the clients, or set spec.passwordGeneration to {users.live} to"
+            " disconnect them."
         )
     for number, old in sorted(users.old_users.items()):
         if old.keep and not users.was_connected(number):

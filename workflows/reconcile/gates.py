@@ -71,7 +71,7 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
     return Gate(
         reason=NAMESPACE_NOT_ASSIGNED,
         message=f"ControlPlane {plane_key} has no entry in spec.namespaceAssignments for namespace {order.namespace!r}"
-        f" on {order.location}, so the order is frozen. Ask the platform team to add the entry.",
+        f" on {order.location}, so the order is frozen (not reconciled). Ask the platform team to add the entry.",
         requeue_after=FROZEN_SECONDS,
     )
 
@@ -101,6 +101,6 @@ def order_name(order: OrderRef) -> Gate | None:
         return None
     return Gate(
         reason="",
-        message=f"metadata.name is longer than the {LABEL_LIMIT} characters allowed in a label value, so the order's"
-        " children cannot be labeled; delete the order and create it under a shorter name.",
+        message=f"metadata.name is longer than the {LABEL_LIMIT} characters allowed in a label value, so the objects"
+        " created for the order cannot be labeled; delete the order and create it under a shorter name.",
     )

@@ -54,7 +54,7 @@ def describe(mentioned: Sequence[str]) -> str:
     if len(mentioned) > _MOST_NAMED:
         names += f" and {len(mentioned) - _MOST_NAMED} more"
     return (
-        "These children have the order's labels but are not managed by c5c3-orders, and are kept until the order is"
+        "These objects have the order's labels but are not managed by c5c3-orders, and are kept until the order is"
         f" deleted: {names}."
     )
 

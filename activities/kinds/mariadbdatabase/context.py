@@ -158,7 +158,8 @@ async def naming_missing_store(ctx: DatabaseContext) -> AsyncIterator[None]:
                 advice += f" with `c5c3-orders openbao setup-eso-tenant {namespace} {STORE_OPTIONS}`"
             fault = await store_fault(ctx, namespace)
             error.args = (
-                f"{fault} That store provides OpenBao's address, so {advice}. The default address failed: {error}",
+                f"{fault} The operator reads OpenBao's address from that secret store, so {advice}. A request to"
+                f" OpenBao's default address failed: {error}",
             )
         raise
 

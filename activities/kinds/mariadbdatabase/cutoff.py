@@ -41,9 +41,9 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
     except OpenBaoError as error:
         if lockout.undo:
             command = f"c5c3-orders rotate --now {ctx.inputs.ref.workflow_id}"
-            message = f"They may not have been dropped; revoke them with `{command}`. OpenBao: {error}"
+            message = f"The database users may not have been dropped; revoke them with `{command}`. OpenBao: {error}"
             return impossible(_WHAT, message)
-        return pending(_WHAT, f"OpenBao cannot drop them: {error}")
+        return pending(_WHAT, f"OpenBao cannot drop the database users: {error}")
     if lockout.undo and not progress.linger:
         return nothing_to_do()  # nothing is pending, and the order gives the access back by itself
     return progress
@@ -71,7 +71,9 @@ async def _drop_users(ctx: DatabaseContext) -> Progress:
             end = await confirm_end(ctx, session, own)
             if end is End.LOGINS_LEFT:
                 remedy = users.describe_lock(own.schema, own.delivered)
-                return impossible(_WHAT, f"OpenBao has no lease for some of them. {remedy}.")
+                return impossible(
+                    _WHAT, f"OpenBao has no lease for some of the database users, so it cannot revoke them. {remedy}."
+                )
             remark = await confirm_servers(session, own, servers, end)
         if not could_fetch:
             return done(_WHAT, remark)
@@ -88,7 +90,7 @@ def _without_openbao(namespace: str, record: unrevoked.Unrevoked | None, *, has_
     if record is None:
         return nothing_to_do()
     remedy = users.describe_lock(record.schema_name)
-    return impossible(_WHAT, f"The order was deleted without revoking them. {cause} {remedy}.")
+    return impossible(_WHAT, f"The order was deleted without revoking its database users. {cause} {remedy}.")
 
 
 async def _declared_schema(ctx: DatabaseContext) -> str:

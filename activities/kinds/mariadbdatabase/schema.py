@@ -112,7 +112,7 @@ async def _drop(ctx: DatabaseContext, session: Session, leaving: LeavingSchema) 
         if not error.closed or ctx.inputs.order.status.get("roleName"):
             raise
         # The connection to this MariaDB allows no OpenBao roles of orders, so the schema was never created either.
-        _log.info("no schema was ever claimed: %s", error, extra=_details(ctx))
+        _log.info("nothing to drop, because the order never created a schema: %s", error, extra=_details(ctx))
         return Fate.KEPT
 
     # The drop fails in the same way for a foreign schema and for one with tables. Only the latter stays claimed.

@@ -69,7 +69,10 @@ async def deliver_vhost(ctx: StepContext) -> Decision:
     number = users.generation or 0
     password = await read_value(ctx, ctx.children, f"{PASSWORD}{number}", "password")
     if not password:
-        message = f"The password of generation {number} is missing. The next generation will be delivered instead."
+        message = (
+            f"The password of the RabbitMQ user (generation {number}) is missing. A new user and password will be"
+            " delivered instead."
+        )
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_PASSWORD, message, REFRESH_SECONDS))
 
     values = delivery.values(to, topology.vhost_name, topology.user_name(number), password, tls=tls)

@@ -94,8 +94,8 @@ async def _remove_schema(
     """
     if not is_confirmed and leaving.fate is not Fate.KEPT:
         text = (
-            "schema name %r stays claimed, because connections may still be open. To release it, recreate the order"
-            " and delete it again"
+            "schema name %r stays reserved for the deleted order, because its database connections may still be"
+            " open. To release the name, recreate the order and delete it again"
         )
         log.warning(text, ctx.schema_name, extra=ctx.log)
     if ctx.plane_is_gone and ctx.journal is not None:
