@@ -43,7 +43,7 @@ class Health:
             if self.leader is None:
                 return [self.phase]
             age = time.monotonic() - self.leader.read_at
-            return [f"the Lease was last seen {age:.0f} s ago"] if age > self.queue_seconds else []
+            return [f"the leader election Lease was last seen {age:.0f} s ago"] if age > self.queue_seconds else []
         why = self.engine.stale(self.fresh_seconds)
         if (oldest := self.engine.queue.oldest) > self.queue_seconds:
             why.append(f"a signal has been pending for {oldest:.0f} s: Temporal has not accepted it")

@@ -23,8 +23,16 @@ class WatcherSettings(ConnectionSettings):
         description="the interval at which each Ready order is resynced to detect drift; 0 disables periodic resyncs",
     )
     backup: bool = Field(
-        True, description="the same value as for the worker; if it changes, the watcher signals every order at startup"
+        True,
+        description=(
+            "whether credentials are backed up to OpenBao; use the same value as for the worker, so that the"
+            " watcher has every order reconciled after a change"
+        ),
     )
     planes_openbao_url: str | None = Field(
-        None, description="the same value as for the worker; if it changes, the watcher signals every order at startup"
+        None,
+        description=(
+            "the OpenBao URL for the secret stores; use the same value as for the worker, so that the watcher"
+            " has every order reconciled after a change"
+        ),
     )

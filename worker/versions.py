@@ -54,7 +54,11 @@ async def _routing(client: Client, deployment: str, build: str, served: bool) ->
     routing = answer.worker_deployment_info.routing_config
     mine = f"version {build} of worker deployment {deployment}"
     if routing.current_deployment_version.build_id == build:
-        return logging.INFO, f"{mine} is current: it receives all orders that are not routed to a ramping version"
+        return (
+            logging.INFO,
+            f"{mine} is current: it receives all orders that are not routed to a ramping version (one in"
+            " a gradual rollout)",
+        )
     if routing.ramping_deployment_version.build_id == build:
         return logging.INFO, f"{mine} is ramping: it receives {routing.ramping_version_percentage:g}% of the orders"
     current = routing.current_deployment_version.build_id

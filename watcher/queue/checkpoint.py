@@ -61,7 +61,12 @@ class Checkpoint:
             self._stored = {key: annotations.get(key, "") for key in (FINGERPRINTS, RELEASE)}
             raw = b64decode(self._stored[FINGERPRINTS])
         except (ClusterError, ValueError) as error:
-            _log.warning("starting without the checkpoint in Lease %s/%s: %s", self._namespace, NAME, error)
+            _log.warning(
+                "starting without the checkpoint in Lease %s/%s, so every order will be rechecked: %s",
+                self._namespace,
+                NAME,
+                error,
+            )
         else:
             self._loaded = frozenset(raw[at : at + _SIZE] for at in range(0, len(raw), _SIZE))
             self.is_current = self._stored[RELEASE] == self._release
@@ -96,7 +101,11 @@ class Checkpoint:
                     await self._save(ref for ref in self._index if ref not in unsignalled)
                     saved = state
                 except ClusterError as error:
-                    _log.warning("cannot save the checkpoint, retrying in a minute: %s", error)
+                    _log.warning(
+                        "cannot save the checkpoint that lets a restart skip unchanged orders,"
+                        " retrying in a minute: %s",
+                        error,
+                    )
             await asyncio.sleep(SAVE_SECONDS)
 
     async def _save(self, orders: Iterable[OrderRef]) -> None:

@@ -123,7 +123,12 @@ class LockoutListener:
         try:
             await self._signaller.signal_lockout(lockout)
         except NotAccepted as error:
-            _log.warning("the signal for Lease %s/%s was not accepted and will be retried: %s", *key, error)
+            _log.warning(
+                "the signal for the `revoke` request in Lease %s/%s was not accepted by Temporal and"
+                " will be retried: %s",
+                *key,
+                error,
+            )
             if key in self._due:
                 self._due[key] = time.monotonic() + _RETRY_SECONDS
 

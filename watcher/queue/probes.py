@@ -83,7 +83,12 @@ class Probes:
             if not await self._is_available(dependency, self._index.planes[plane].plane):
                 return
         except Exception as error:  # the order's own step reports the cause
-            _log.debug("cannot probe %s of ControlPlane %s: %s", dependency, "/".join(plane), type(error).__name__)
+            _log.debug(
+                "cannot check the availability of %s of ControlPlane %s: %s",
+                dependency,
+                "/".join(plane),
+                type(error).__name__,
+            )
         # The dependency has just come back, or one of the orders has recovered: all the others may now succeed too.
         if before is None or not before.orders <= orders:
             self._available[dependency, plane] = _Available(orders)

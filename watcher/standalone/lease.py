@@ -51,7 +51,8 @@ class SoleLeader(Leader):
                 break
             if self._error and not self._error.transient:
                 raise CannotStart(
-                    f"{self._where} cannot be acquired ({self._error}): `run` needs get, create and update on leases"
+                    f"{self._where} cannot be acquired ({self._error}): `c5c3-orders run` needs get, create"
+                    " and update on leases"
                     " in that namespace, which must exist"
                 )
             self.has_waited = True
@@ -135,6 +136,7 @@ def beside_external_message(lease: Object) -> str:
     temporal = f"the Temporal server at {address}" if address else "an external Temporal"
     return (
         f"the Lease {lease['metadata']['namespace']}/{NAME} belongs to an installation with {temporal}, whose workers"
-        " may still be reconciling the orders. To replace it, stop its workers and watchers, and start with"
+        " may still be reconciling the orders. To replace that installation, stop its workers and"
+        " watchers, and start with"
         " --take-over (in the chart: standalone.takeOver=true)"
     )

@@ -58,7 +58,7 @@ def run(settings: RunSettings, options: RunOptions) -> NoReturn:
         providers.log_as_text()
     if options.ignored:
         _log.warning(
-            "ignoring %s: `run` uses a built-in Temporal server and always uses leader election",
+            "ignoring %s: `c5c3-orders run` uses a built-in Temporal server and always uses leader election",
             ", ".join(options.ignored),
         )
     uvloop.run(_Run(settings, options, telemetry).until_exit())
@@ -193,7 +193,9 @@ class _Run:
 
         async def followed(ended: Awaitable[str]) -> None:
             try:
-                _log.critical("%s; shutting down. Orders are not reconciled until `run` is restarted", await ended)
+                _log.critical(
+                    "%s; shutting down. Orders are not reconciled until `c5c3-orders run` is restarted", await ended
+                )
             except Exception as error:
                 _report(error)
             self._fail()

@@ -123,9 +123,13 @@ def _version_option(ctx: Context, _: Parameter, wanted: bool) -> None:
 
 _FOR_TENANTS = (
     new,
-    _list("list", "List orders in all namespaces and clusters, and managed ControlPlanes.", in_context=False),
+    _list(
+        "list",
+        "List orders in all namespaces and clusters.\n\nAlso lists the ControlPlanes that c5c3-orders manages.",
+        in_context=False,
+    ),
     _list("get", "Like list, but defaults to the current namespace.", in_context=True),
-    _on_order("explain", "Show an order's conditions, suggested fixes, children and steps."),
+    _on_order("explain", "Show an order's conditions, suggested fixes, child objects and steps."),
     _on_order("describe", "Alias for explain."),
     Verb(
         "wait",
@@ -151,8 +155,8 @@ _FOR_TENANTS = (
     ),
     Verb(
         "credentials",
-        f"Print one key of an order's Secret, using your own permissions.\n\n{_ORDER} The default KEY is clouds.yaml,"
-        " transport_url or url.",
+        f"Print one key of an order's Secret, using your own permissions.\n\n{_ORDER} The default KEY is"
+        " clouds.yaml for Keystone credentials, transport_url for a RabbitMQVhost, and url for a MariaDBDatabase.",
         [_positional("ORDER [KEY]", required=True), *PLACE],
         resolve.order_and_key,
     ),
@@ -188,9 +192,15 @@ _FOR_PLATFORM_TEAMS = (
             Argument(["tenant"], metavar="NAMESPACE[@CLUSTER]"),
             Option(["--cluster"], metavar="NAME", help="The namespace's target cluster. Default: management."),
             Option(
-                ["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane, and others in its namespace."
+                ["--plane"],
+                metavar="[NAMESPACE/]NAME",
+                help="Apply only to this ControlPlane and any others in the same namespace.",
             ),
-            Option(["--disable-projects"], is_flag=True, help="Also disable the projects that its orders created."),
+            Option(
+                ["--disable-projects"],
+                is_flag=True,
+                help="Also disable the projects that the namespace's orders created.",
+            ),
             Option(["--undo"], is_flag=True, help="Restore access, with new credentials."),
             Option(["-y", "--yes"], is_flag=True, help="Skip the confirmation prompt."),
             verbs.duration("--timeout", "5m", "How long to wait for the result."),
@@ -229,7 +239,7 @@ _FOR_PLATFORM_TEAMS = (
             Option(
                 ["--resync", "with_resync"],
                 is_flag=True,
-                help="Resync orders with findings, so that their status reports them.",
+                help="Resync the affected orders, so that their status reports the findings.",
             ),
             Option(
                 ["--accept-role", "accepted_roles"],

@@ -158,7 +158,7 @@ def _unregistering(service: Owned) -> str:
 def _missing(noun: str, owned: Owned, state: KeystoneState, if_missing: str) -> Iterator[AuditFinding]:
     text = f"{_named(noun, owned)} is not in Keystone"
     if imports.is_existing_project(owned):
-        if_missing += " A new project with the same name must be allowed again in the ControlPlane."
+        if_missing += " If you recreate the project, it gets a new ID, so allow it again in the ControlPlane."
     if noun != "endpoint":
         yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
     elif owned.child.status.resource.get("serviceID") in state.rows["service"]:  # a missing service is one finding
@@ -288,7 +288,7 @@ def _projects_without_order(
         if not tags or id_ in used:
             continue
         remedy = (
-            "To order it again, see docs/how-to/existing-projects.md. If it will not be ordered again:"
+            "To order the project again, see docs/how-to/existing-projects.md. If it will not be ordered again:"
             f" openstack project set --remove-tag {quote(tags[0])} {id_}"
         )
         text = f"project {row['name']!r} ({id_}) was created for an order, but no order uses it now"

@@ -91,7 +91,7 @@ def moved_project(plane: ControlPlane, owned: Owned, row: Row, state: KeystoneSt
     if _is_same(row["name"], name) and _is_same(actual_domain, domain):
         return
     text = f"project {name!r} of domain {domain!r} ({row['id']}) is now {row['name']!r} of domain {actual_domain!r}"
-    remedy = "To accept that, see docs/how-to/existing-projects.md#accept-a-rename. Otherwise: "
+    remedy = "To accept the new name, see docs/how-to/existing-projects.md#accept-a-rename. Otherwise: "
     if not _is_same(row["name"], name):
         remedy += f"openstack project set --name={quote(name)} {row['id']}"
     else:

@@ -48,7 +48,13 @@ async def _orders(clusters: Clusters, reach: Reach, namespace: str) -> list[Chec
     kinds = [kind for kind in reach.kinds.values() if kind != CONTROL_PLANE]
     listed = await orders.listed(clusters, kinds, namespace, MANAGEMENT)
     if not listed.answered:
-        return [warn(AREA, f"you cannot list the orders in namespace {namespace}", "select yours with -n NAMESPACE")]
+        return [
+            warn(
+                AREA,
+                f"you cannot list the orders in namespace {namespace}",
+                "select your own namespace with -n NAMESPACE",
+            )
+        ]
     results = []
     due = [order for order in listed.orders if not order.awaits_turn] + orders.missed_turn(listed.orders)
     if unserved := [order for order in due if _is_overlooked(order)]:

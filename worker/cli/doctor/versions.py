@@ -110,7 +110,9 @@ def _drift_detection(workload: workloads.Workload) -> list[Check]:
         f"{workload.title} has --default-resync-period={periods[-1]}, so K-ORC restores revoked access: it enables"
         " disabled users, and recreates deleted application credentials with their old secrets"
     )
-    return [warn(AREA, fact, "remove that option, and set spec.resyncPeriod on your own K-ORC objects instead")]
+    return [
+        warn(AREA, fact, "remove --default-resync-period, and set spec.resyncPeriod on your own K-ORC objects instead")
+    ]
 
 
 async def no_deployments(cluster: Cluster) -> bool:

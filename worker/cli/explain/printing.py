@@ -121,7 +121,7 @@ def _condition_row(condition: ExplainedCondition, conditions: Sequence[Explained
     if not _quotes_another(condition, conditions):
         text += f": {condition.message}"
     if condition.stale:
-        text += " (from an earlier generation)"
+        text += " (reported before the order's latest change)"
     return Row([styled(condition.type), styled(condition.status), styled(age(condition.since))], [styled(text)])
 
 
@@ -191,7 +191,10 @@ def _pending(step: ExplainedStep) -> str:
         seconds = max(0, round((step.next_try - datetime.now(UTC)).total_seconds()))
         again = f", next in {seconds} s"
     if step.name == runs.POLL:  # the conditions have the cause
-        return f"waiting for {age(step.at)} (check {step.attempts}{again})"
+        return (
+            f"the order has been waiting for {age(step.at)}, and is rechecked automatically"
+            f" (check {step.attempts}{again})"
+        )
     if step.queued:
         return f"{step.name} has been queued for {age(step.at)}, waiting for worker capacity (shared by all tenants)"
     failure = f": {step.outcome}" if step.outcome else ""

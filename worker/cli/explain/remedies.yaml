@@ -44,7 +44,7 @@
           who: tenant
           help: >-
             If the order was Ready before, keep it, and ask the platform team to restore the ControlPlane. Otherwise
-            compare `spec.controlPlaneRef` with the name and namespace that they gave you. Without
+            compare `spec.controlPlaneRef` with the name and namespace that the platform team gave you. Without
             `controlPlaneRef.namespace`, the ControlPlane is looked up in the order's own namespace. The field is
             immutable, so delete the order and create it again to correct it.
 
@@ -60,7 +60,9 @@
     - conditions: []
       reasons:
         NamespaceNotAssigned:
-          meaning: The ControlPlane does not allow orders from this namespace on this cluster. The order is frozen.
+          meaning: >-
+            The ControlPlane does not allow orders from this namespace on this cluster. The order is frozen: nothing is
+            created, rotated or repaired.
           who: platform
           help: >-
             Assign the namespace and list the roles that it may request: `c5c3-orders plane assign {plane}
@@ -155,7 +157,8 @@
         ProjectNotAllowed:
           meaning: >-
             The order sets `spec.existing: true`, but the ControlPlane's namespace assignment does not list a project
-            with this name and domain in `allowedProjects`. The order is frozen.
+            with this name and domain in `allowedProjects`. The order is frozen: nothing is created, rotated or
+            repaired.
           who: platform
           help: >-
             Check that the project belongs to this team, and run the command in the message. The team can then use every
@@ -179,15 +182,15 @@
             command in the message.
         ProjectError:
           meaning: >-
-            `existing` was changed after the project was provisioned, or the ControlPlane now allows a different project
-            ID. Otherwise, a Kubernetes API request failed, a name is invalid, or the name of a child object is already
-            in use.
+            `spec.existing` was changed after the project was provisioned, or the ControlPlane now allows a different
+            project ID. Otherwise, a Kubernetes API request failed, a name is invalid, or the name of a child object is
+            already in use.
           who: platform
           help: >-
             If the message mentions `existing` or a project ID, revert that edit or follow the message. Otherwise, run
             `c5c3-orders doctor` to check for a missing RBAC rule or CRD. A failed request is retried automatically. If
             the message names an object that this order did not create, ask the tenant to use a different order name.
-            Deleting that object would also delete the resource that it manages.
+            Do not delete that object, because that would also delete the resource that it manages.
         ReferencedByRoleAssignments: &referenced-by-role-assignments
           meaning: The deletion is blocked because KeystoneRoleAssignments still refer to this order.
           who: tenant
@@ -256,7 +259,7 @@
           help: >-
             Run `c5c3-orders doctor` to check for a missing RBAC rule or CRD. A failed request is retried automatically.
             If the message names an object that this order did not create, ask the tenant to use a different order name.
-            Deleting that object would also delete the resource that it manages.
+            Do not delete that object, because that would also delete the resource that it manages.
         ReferencedByRoleAssignments: *referenced-by-role-assignments
         ReferencedByApplicationCredentials: *referenced-by-application-credentials
     - conditions: [DeliveryReady]
@@ -294,8 +297,8 @@
             True: the user or group has the role.
         RoleNotAllowed:
           meaning: >-
-            The ControlPlane does not allow this role in this namespace. The order is frozen. If the role was already
-            granted, it is not revoked.
+            The ControlPlane does not allow this role in this namespace. The order is frozen: nothing is created,
+            rotated or repaired. If the role was already granted, it is not revoked.
           who: platform
           help: >-
             If `spec.role` is misspelled, the tenant must delete and recreate the order. To allow a role other than
@@ -304,8 +307,8 @@
           frozen: true
         GroupNotAllowed:
           meaning: >-
-            The ControlPlane does not allow this group in this namespace. The order is frozen. If the role was already
-            granted, it is not revoked.
+            The ControlPlane does not allow this group in this namespace. The order is frozen: nothing is created,
+            rotated or repaired. If the role was already granted, it is not revoked.
           who: platform
           help: >-
             If the namespace should be allowed to use the group, run `c5c3-orders plane assign {plane} {place} --group
@@ -343,8 +346,8 @@
           in_message: true
         ProjectNotAllowed:
           meaning: >-
-            The ControlPlane does not allow this namespace to use the existing project. The order is frozen. If the role
-            was already granted, it is not revoked.
+            The ControlPlane does not allow this namespace to use the existing project. The order is frozen: nothing is
+            created, rotated or repaired. If the role was already granted, it is not revoked.
           who: platform
           help: >-
             If the namespace should be allowed to use the project, run `c5c3-orders plane assign {plane} {place}
@@ -370,7 +373,7 @@
         ReferencedByApplicationCredentials:
           meaning: >-
             The deletion is blocked because KeystoneApplicationCredentials still need this role. Either it is the user's
-            last role on the project, or their deletion started less than ten minutes ago.
+            last role on the project, or the deletion of those credentials started less than ten minutes ago.
           who: tenant
           help: >-
             Unless the listed orders are already being deleted, delete them or request another role for the same user
@@ -506,7 +509,9 @@
     - conditions: [CatalogReady, AccountReady]
       reasons:
         NamespaceNotAllowed:
-          meaning: The ControlPlane does not allow KeystoneServices from this namespace. The order is frozen.
+          meaning: >-
+            The ControlPlane does not allow KeystoneServices from this namespace. The order is frozen: nothing is
+            created, rotated or repaired.
           who: platform
           help: >-
             A namespace that may order KeystoneServices can get any role, including `admin`. If you trust the namespace
@@ -541,8 +546,8 @@
           meaning: The order sets `spec.catalog.registeredLimits`, which c5c3-orders does not support.
           who: tenant
           help: >-
-            Remove the field. If your service enforces limits, ask a Keystone administrator to register them with
-            `openstack registered limit create`.
+            Remove `spec.catalog.registeredLimits`. If your service enforces limits, ask a Keystone administrator to
+            register them with `openstack registered limit create`.
           in_message: true
         CatalogFailed: &catalog-failed
           meaning: >-
@@ -553,8 +558,8 @@
             If the message includes an `openstack` command, run it as a Keystone administrator. If K-ORC reported a
             terminal error, fix its cause. Then run `c5c3-orders resync {order}`. If the problem persists, the tenant
             must remove the endpoint from the order (or all of `spec.catalog` from a KeystoneService), wait until the
-            order is Ready, and add it back. An order without an account can be deleted and recreated instead. Removing
-            `spec.catalog` or deleting the order deletes the service, even if it was adopted.
+            order is Ready, and add it back. An order without `spec.account` can be deleted and recreated instead.
+            Removing `spec.catalog` or deleting the order deletes the service, even if it was adopted.
         CatalogError: *error
     - conditions: [AccountReady]
       reasons:
@@ -616,8 +621,8 @@
             Run `c5c3-orders openbao setup-database-tenant {plane_namespace} NAME --kubeconfig FILE --url OPENBAO_URL
             --ca FILE --cert FILE --key FILE --token-file FILE`, where NAME is the ControlPlane's name. Include any
             `--address` and `--server-address` options that you used before. If the ControlPlane has no
-            `DBCredentialsReady` condition at all, add its namespace to `run --serve`, the Helm value `planes.serve`, or
-            `C5C3_SERVE_PLANES`.
+            `DBCredentialsReady` condition at all, add its namespace to `c5c3-orders run --serve`, the Helm value
+            `planes.serve`, or `C5C3_SERVE_PLANES`.
           see: how-to/databases-and-vhosts.md#2-connect-openbao-to-the-mariadb
           in_message: true
         TargetClusterUnavailable:
@@ -659,12 +664,13 @@
           in_message: true
         DatabaseCollision:
           meaning: >-
-            The schema already exists or its name is claimed, and it is not owned by this order. The worker's log shows
-            the owner. The name of a dropped schema stays claimed if a MariaDB server has not confirmed the deletion.
+            The schema already exists or its name is reserved for another owner, so this order cannot use it. The
+            worker's log shows the owner. The name of a dropped schema stays reserved if a MariaDB server has not
+            confirmed the deletion.
           who: tenant
           help: >-
             Delete the order, and recreate it with a different `spec.databaseName`. If the schema is yours, send the
-            message to the platform team. It explains how to transfer the schema to this order.
+            message to the platform team. The message explains how to transfer the schema to this order.
           in_message: true
         WaitingForClientCertificate:
           meaning: cert-manager has not issued the ControlPlane's client certificate for OpenBao yet.
@@ -716,7 +722,9 @@
       reasons:
         CatalogRegistered: *catalog-registered
         CatalogNotAllowed:
-          meaning: The ControlPlane does not allow catalog entries from this namespace. The order is frozen.
+          meaning: >-
+            The ControlPlane does not allow catalog entries from this namespace. The order is frozen: nothing is
+            created, rotated or repaired.
           who: platform
           help: >-
             If the namespace should be allowed to create catalog entries, run `c5c3-orders plane assign {plane} {place}
@@ -860,7 +868,7 @@
             True: the credential has been replaced.
         NoRotationNeeded:
           meaning: >-
-            True: `reMint` is not set, or the requested rotation is already complete.
+            True: no rotation was requested with `spec.reMint`, or the requested rotation is already complete.
         BootstrapComplete:
           meaning: >-
             True: the credential exists.
@@ -905,8 +913,8 @@
           who: platform
           help: >-
             Run `c5c3-orders explain` for the ControlPlane. A ControlPlane managed by c5c3-orders never has an admin
-            application credential that can be rotated this way. In that case, delete the CredentialRotation, and use
-            `c5c3-orders plane update` with `--credential`.
+            application credential that can be rotated by a CredentialRotation. In that case, delete the
+            CredentialRotation, and use `c5c3-orders plane update` with `--credential`.
         MissingKeystoneService:
           meaning: >-
             `spec.keystoneService` is missing.
@@ -928,14 +936,14 @@
           meaning: The KeystoneService's ControlPlane does not exist.
           who: tenant
           help: >-
-            Follow the advice for the KeystoneService, which reports the same reason. The rotation continues once the
-            ControlPlane exists.
+            Follow the advice for the KeystoneService in `spec.keystoneService`, which reports the same reason. The
+            rotation continues once the ControlPlane exists.
         NamespaceNotAllowed:
           meaning: The ControlPlane does not allow KeystoneServices from this namespace.
           who: platform
           help: >-
-            Follow the advice for the KeystoneService, which reports the same reason. The rotation continues once the
-            ControlPlane allows the namespace.
+            Follow the advice for the KeystoneService in `spec.keystoneService`, which reports the same reason. The
+            rotation continues once the ControlPlane allows the namespace.
         ForeignServiceAccount:
           meaning: The K-ORC User with the account's name is not owned by this KeystoneService.
           who: platform
@@ -961,8 +969,8 @@
           meaning: No controller has reported a status for this ControlPlane yet, so its condition is Unknown.
           who: platform
           help: >-
-            If this persists, add the ControlPlane's namespace to `run --serve`, the Helm value `planes.serve`, or
-            `C5C3_SERVE_PLANES`.
+            If this persists, add the ControlPlane's namespace to `c5c3-orders run --serve`, the Helm value
+            `planes.serve`, or `C5C3_SERVE_PLANES`.
     - conditions: [AdminCredentialReady]
       reasons:
         AdminCredentialReady:
@@ -1034,16 +1042,17 @@
             `spec.korc.adminCredential.domainName` was changed, but the orders' resources are in the previous domain.
           who: platform
           help: >-
-            Revert the field. To move to another domain, you must delete all orders that use the ControlPlane, including
-            their users and projects, and then delete the object named in the message.
+            Revert `spec.korc.adminCredential.domainName`. To move to another domain, you must delete all orders that
+            use the ControlPlane, including their users and projects, and then delete the object named in the message.
           in_message: true
         KeystoneMismatch:
           meaning: The ControlPlane points to a different Keystone than the one that has the orders' resources.
           who: platform
           help: >-
-            Revert the ControlPlane's `authURL` and Secret. Accept this Keystone with the command in the message only if
-            it has the orders' resources (for example, only the `admin` role was recreated), or if the previous Keystone
-            is lost. Accepting it neither recreates resources nor revokes credentials in the previous Keystone.
+            Revert the ControlPlane's `authURL` and Secret. The command in the message accepts the new Keystone instead.
+            Run it only if the new Keystone has the orders' resources (for example, only the `admin` role was
+            recreated), or if the previous Keystone is lost. The command neither recreates resources nor revokes
+            credentials in the previous Keystone.
           see: how-to/planes.md#move-a-controlplane-to-another-keystone
           in_message: true
         DuplicateControlPlane:
@@ -1055,9 +1064,9 @@
           meaning: CobaltCore is running and manages all ControlPlanes.
           who: platform
           help: >-
-            To let CobaltCore manage the ControlPlanes, remove `run --serve`, the Helm value `planes.serve`, or
-            `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration guide, because stopping CobaltCore also
-            stops the reconciliation of its ControlPlanes.
+            To let CobaltCore manage the ControlPlanes, remove the `--serve` option of `c5c3-orders run`, the Helm value
+            `planes.serve`, or `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration guide, because stopping
+            CobaltCore also stops the reconciliation of its ControlPlanes.
           see: how-to/migration.md
           in_message: true
     - conditions: [DBCredentialsReady]
@@ -1106,9 +1115,9 @@
           meaning: CobaltCore is running and manages all ControlPlanes.
           who: platform
           help: >-
-            To let CobaltCore manage the ControlPlanes, remove `run --serve`, the Helm value `planes.serve`, or
-            `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration guide, because stopping CobaltCore also
-            stops the reconciliation of its ControlPlanes.
+            To let CobaltCore manage the ControlPlanes, remove the `--serve` option of `c5c3-orders run`, the Helm value
+            `planes.serve`, or `C5C3_SERVE_PLANES`. To replace CobaltCore, follow the migration guide, because stopping
+            CobaltCore also stops the reconciliation of its ControlPlanes.
           see: how-to/migration.md
 
 # On an External plane

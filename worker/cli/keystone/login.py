@@ -130,7 +130,10 @@ def can_become_inactive(session: Session, cloud: AdminCloud, user_id: str) -> bo
 def exemption(cloud: AdminCloud, user_id: str) -> str:
     """Returns the remedy for `INACTIVITY`."""
     body = '{"user":{"options":{"ignore_user_inactivity":true}}}'
-    return f"exempt the user ({PRIVATE_CA}): {curl('PATCH', f'{cloud.auth_url}/users/{user_id}', body)}"
+    return (
+        f"exempt the user from the inactivity rule ({PRIVATE_CA}):"
+        f" {curl('PATCH', f'{cloud.auth_url}/users/{user_id}', body)}"
+    )
 
 
 def curl(method: str, url: str, body: str = "") -> str:

@@ -27,7 +27,7 @@ _PLACEHOLDER = re.compile(r"\$\((project_id|tenant_id|user_id|public_endpoint)\)
 def _items(text: str) -> list[str]:
     items = [item.strip() for item in text.split(",") if item.strip()]
     if not items:
-        raise click.BadParameter("it is empty.")
+        raise click.BadParameter("the value is empty.")
     return items
 
 
@@ -81,8 +81,8 @@ def _endpoint_url(text: str) -> str:
     rest = _PLACEHOLDER.sub("", url)
     if any(text in rest for text in ("%", "$(", "\\", "{")):
         raise click.BadParameter(
-            "Keystone cannot expand it. Remove backslashes and escapes such as %20, and use only the placeholders"
-            " $(project_id)s, $(tenant_id)s, $(user_id)s and $(public_endpoint)s."
+            "Keystone cannot expand the placeholders in this URL. Remove backslashes and escapes such as %20, and use"
+            " only the placeholders $(project_id)s, $(tenant_id)s, $(user_id)s and $(public_endpoint)s."
         )
     return url
 
@@ -144,8 +144,8 @@ _PLANE_AND_NAMESPACE = (
 def install(serve: Sequence[Sequence[str]], **given: Any) -> None:
     """Print the installation manifests (CRDs, RBAC and policies).
 
-    The output includes namespaces, and prepares a cluster for `run`. Nothing is applied. Never pipe it into `kubectl
-    delete`, which would delete every order.
+    The output includes namespaces, and prepares a cluster for `c5c3-orders run`. Nothing is applied. Never pipe it into
+    `kubectl delete`, which would delete every order.
 
     \b
     c5c3-orders install --serve my-cloud | kubectl apply --server-side -f -

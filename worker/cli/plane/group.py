@@ -74,7 +74,11 @@ def plane() -> None:
         _group("A Keystone group to which the namespaces in --assign may grant roles. Repeatable."),
         _ALLOW_SERVICES,
         _ANY_ROLE,
-        Option(["--keep-assigned"], is_flag=True, help="Include the namespaces that the live ControlPlane allows."),
+        Option(
+            ["--keep-assigned"],
+            is_flag=True,
+            help="Keep the namespace assignments of the ControlPlane that is in the cluster.",
+        ),
         Option(["--whole-cacert"], is_flag=True, help="Include the whole CA bundle, not just Keystone's CA."),
         Option(["--without-secret"], is_flag=True, help="Print only the ControlPlane, to store in Git."),
         *verbs.CLUSTER,
@@ -199,7 +203,7 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
 def _unassign(name: str, namespace: str | None, **given: Any) -> None:
     """Remove namespaces, or only the named roles, groups and projects, from a live ControlPlane.
 
-    The affected orders are frozen. Nothing is deleted or revoked.
+    The affected orders are frozen: they are no longer provisioned, rotated or repaired. Nothing is deleted or revoked.
 
     \b
     c5c3-orders plane unassign mine -n my-cloud books

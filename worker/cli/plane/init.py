@@ -128,7 +128,7 @@ def _warn_about_login(cloud: AdminCloud, admin: Admin, *, in_ldap: bool, chose_i
     hosts = {interface: urlsplit(url).netloc for interface, url in admin.endpoints.items()}
     host = urlsplit(cloud.auth_url).netloc
     if cloud.interface != "public" and not chose_interface:
-        remedy = f"Confirm that with --interface {cloud.interface}"
+        remedy = f"If tenants can reach it, confirm with --interface {cloud.interface}"
         if public:
             remedy += f", or use OS_AUTH_URL={public} and --interface public"
         complain(

@@ -94,7 +94,7 @@ async def _check_updatable(management: Cluster, plane: ControlPlane) -> None:
     if korcs is not None and PLANE_NAME not in (korcs["metadata"].get("labels") or {}):
         raise NotDone(
             f"ControlPlane {plane.key} takes its credential from Secret {name}, which was created manually. Edit that"
-            " Secret, or hand it over as docs/earlier-upgrades.md describes"
+            " Secret, or let the operator manage it as docs/earlier-upgrades.md describes"
         )
 
 
@@ -138,7 +138,7 @@ async def _set_credential(update: _Update, management: Cluster, plane: ControlPl
         await _keep_ca(update, management, plane)
         complain(
             f"The previous credential stays in key {old_key} of Secret {plane.namespace}/{secret}. Once the"
-            " ControlPlane is Ready with the new one, revoke it in Keystone and remove that key."
+            " ControlPlane is Ready with the new one, revoke the previous credential in Keystone and remove that key."
         )
 
 
@@ -224,4 +224,6 @@ def _differing(wanted: Object, current: Object | None) -> Object:
 
 def _warn_if_managed(title: str, changed: Object) -> None:
     if tool := live.managing_tool(changed):
-        complain(f"warning: {tool} manages {title}, and will undo this change. Make it in the source too")
+        complain(
+            f"warning: {tool} manages {title}, and will undo this change. Make the same change in the source manifest"
+        )

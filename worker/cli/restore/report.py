@@ -110,7 +110,8 @@ def print_text(report: RestoreReport) -> None:
     out.print(f"{changes.logins:>7}  Secrets, so that K-ORC does not try outdated passwords")
     _print_entries(
         out,
-        "K-ORC had replaced these projects. Each replacement keeps its roles, so delete it once it is unused:",
+        "K-ORC had replaced these projects. Each replacement keeps its roles, so delete the replacement"
+        " once it is unused:",
         report.replaced,
     )
     _print_entries(

@@ -36,7 +36,10 @@ _STATE_WIDTH = 14
 _NO_WORKER = (
     "no worker has responded. The request is recorded. Run `c5c3-orders doctor` to check the watcher and worker"
 )
-_NO_PLANE = "this namespace has no ControlPlane. The request is recorded, and will be processed once it has one"
+_NO_PLANE = (
+    "this namespace has no ControlPlane. The request is recorded, and will be processed once a"
+    " ControlPlane exists there"
+)
 
 _TOKENS = "Existing tokens may work until the Keystone and service caches expire, by default within 15 minutes."
 _OTHER_ROLES = (
@@ -44,7 +47,7 @@ _OTHER_ROLES = (
     " them, and --disable-projects locks everyone out of the projects that the orders created."
 )
 _OTHER_ROLES_ELSEWHERE = "Roles that were not granted by an order still work on every enabled project."
-_SHARED_ROLES = "A group keeps or regains a role that another namespace has ordered too."
+_SHARED_ROLES = "If another namespace has ordered the same role for a group, the group keeps or regains that role."
 _EVENTS = "Scheduled events in the tenant's database schemas keep running."
 _DELETIONS = "The tenant can delete its orders, and with them its data, until you remove its RoleBindings."
 
@@ -287,7 +290,10 @@ def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
 
 def _show(result: Revoked, requests: Sequence[_Request], tenant: str, undo_options: Sequence[str]) -> None:
     if not requests:
-        print(f"{tenant} is not revoked. If its Lease was deleted manually, revoke it again and then use --undo.")
+        print(
+            f"{tenant} is not revoked. If the Lease that recorded a revocation was deleted manually, revoke"
+            " the namespace again and then use --undo."
+        )
         return
     accesses = [access for outcome in result.lockouts for access in outcome.accesses]
     for access in sorted(accesses, key=lambda access: (not access.done, access.order, access.what)):

@@ -21,7 +21,7 @@ _PROTECTING = (
     (
         KEYSTONE_APPLICATION_CREDENTIAL,
         ("roles", "accessRules"),
-        "an order with these fields gets a credential with all of its user's permissions",
+        "an order's restrictions are dropped, and its credential gets all of its user's permissions",
     ),
 )
 """Each kind with the fields that protect something, and the consequence of their loss."""

@@ -164,4 +164,10 @@ async def _reference(cluster: Cluster, settings: CommandLineSettings) -> list[Ch
             " (controlled by C5C3_SERVE_CREDENTIAL_ROTATIONS)"
         )
         return [warn(AREA, f"{text}, which C5C3_SERVE_BESIDE_REFERENCE allows", remedy)]
-    return [fail(AREA, text, "scale it to zero, because the two operators would overwrite each other's status updates")]
+    return [
+        fail(
+            AREA,
+            text,
+            "scale CobaltCore to zero, because the two operators would overwrite each other's status updates",
+        )
+    ]

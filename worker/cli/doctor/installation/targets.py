@@ -62,14 +62,14 @@ async def _check_cluster(clusters: Clusters, registry: Registry, name: str, plan
         served = await orders.served_in(clusters, name)
         caller = await rights.caller(cluster)
     except (Unregistered, BadKubeconfig) as error:
-        return [fail(AREA, f"{name} cannot be used: {error}", "correct the Secret that registers it")]
+        return [fail(AREA, f"{name} cannot be used: {error}", "correct the Secret that registers the cluster")]
     except ClusterError as error:
         if error.status == 401:
             return [
                 fail(
                     AREA,
                     f"{name} rejected the credentials in its registration Secret (401)",
-                    "put a valid token into the Secret",
+                    "put a valid token into the cluster's registration Secret",
                 )
             ]
         remedy = (

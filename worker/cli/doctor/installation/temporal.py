@@ -73,8 +73,8 @@ def unprotected(client: Client) -> list[Check]:
     if config.tls or config.api_key:
         return []
     text = (
-        f"Temporal at {config.target_host} accepts connections without TLS or an API key, and its clients can read"
-        " every Secret"
+        f"Temporal at {config.target_host} accepts connections without TLS or an API key, so anyone who can reach"
+        " it can use the worker's permissions to read every Secret in the cluster"
     )
     remedy = "require client certificates or an API key, and set the chart's temporal.tls or temporal.apiKey"
     return [warn(AREA, text, remedy)]

@@ -216,8 +216,8 @@ def _left(order: OrderKind, children: Sequence[_Candidate], *, is_registered: bo
         deletes = f" That deletes {order.removal.deletes}." if order.removal else ""
         remedy = (
             "apply the order's manifest again to resume managing these objects. To remove them, wait until the order"
-            f" has a status, then delete it.{deletes} Do not delete the objects manually, because credentials can"
-            " stay valid."
+            f" has a status, then delete the order.{deletes} Do not delete the objects manually,"
+            " because credentials can stay valid."
         )
     else:
         remedy = 'register the cluster again, or follow "Retire a cluster" in docs/how-to/target-clusters.md.'

@@ -36,8 +36,8 @@ def _check(lockout: Lockout) -> Check:
         return warn(AREA, f"{subject}, but no worker has responded", "check the watcher and worker logs")
     left = [f"{access.order} ({access.what})" for access in lockout.report.accesses if not access.done]
     if problem := lockout.report.trouble or some(left):
-        remedy = f"run it again for details: {command}{lockout.plane_option}"
+        remedy = f"run the command again for details: {command}{lockout.plane_option}"
         return warn(AREA, f"{subject}, but is not complete: {problem}", remedy)
     if lockout.undo:
         return ok(AREA, f"{subject}, and access is being restored")
-    return warn(AREA, f"{subject}, and the provisioned access is revoked", f"to restore it: {lockout.undo_command}")
+    return warn(AREA, f"{subject}, and the provisioned access is revoked", f"to restore access: {lockout.undo_command}")

@@ -35,7 +35,7 @@ def catalog_entries(orders: Sequence[Order], *, regions: bool) -> list[Check]:
         name = order.ref.workflow_id
         if types.get_all_types(type_)[0] in PLANE_TYPES:
             text = f"{name} has a service of the reserved type {type_!r}, and might receive other users' tokens"
-            checks.append(warn(AREA, text, "delete the order, unless that is intended"))
+            checks.append(warn(AREA, text, "if the order should not have this service type, delete the order"))
         if order.ready and order.status.get("endpoints") and not regions:
             remedy = f"if you have not done so yet, run the commands that `c5c3-orders explain {name}` shows"
             checks.append(warn(AREA, f"K-ORC cannot set a region on the endpoints of {name}", remedy))
@@ -70,7 +70,7 @@ def connected_users(orders: Sequence[Order]) -> list[Check]:
         warn(
             AREA,
             f"clients of {order.ref.workflow_id} still use the previous RabbitMQ user {', '.join(users)}",
-            "restart them, so that they read the Secret again",
+            "restart the clients, so that they read the new credential from the Secret",
         )
         for order in orders
         if (users := order.status.get(CONNECTED_USERS))

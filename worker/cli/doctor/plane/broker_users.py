@@ -171,7 +171,9 @@ def _skipped(ref: BrokerRef, error: Unreachable) -> list[Check]:
 def _warn_of_revoked(ref: BrokerRef, names: Sequence[str]) -> Check:
     text = f"{ref} has revoked users that can log in again, for example after an import of its definitions"
     command = ref.command("sh", "-c", f"echo {shlex.join(names)} | xargs -n 1 rabbitmqctl delete_user")
-    return warn(AREA, f"{text}: {some(names)}", f"delete them, which also closes their connections: {command}")
+    return warn(
+        AREA, f"{text}: {some(names)}", f"delete the revoked users, which also closes their connections: {command}"
+    )
 
 
 def _warn_of_possible_use(ref: BrokerRef, user: IssuedUser, vhost: Child) -> Check:
@@ -186,4 +188,4 @@ def _warn_of_possible_use(ref: BrokerRef, user: IssuedUser, vhost: Child) -> Che
 def _warn_of_other_vhosts(ref: BrokerRef, user: IssuedUser) -> Check:
     text = f"{ref} has the user {user.name}, which has no User object and also has permissions on other vhosts"
     command = ref.command("rabbitmqctl", "list_user_permissions", user.name)
-    return warn(AREA, text, f"delete it only if it was created for an order. To see its permissions: {command}")
+    return warn(AREA, text, f"delete the user only if it was created for an order. To see its permissions: {command}")

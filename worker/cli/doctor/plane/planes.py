@@ -133,7 +133,7 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
             warn(
                 AREA,
                 f"{plane.key} is paused, so its orders are not provisioned, rotated or deleted",
-                "remove its c5c3.io/paused annotation",
+                "to resume, remove the ControlPlane's c5c3.io/paused annotation",
             )
         )
     condition = find(plane.status.conditions, ADMIN_CREDENTIAL_READY)
@@ -142,7 +142,9 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     if condition is None and only_infrastructure:
         return [*checks, ok(AREA, f"{plane.key}: has no admin credential, and provides only databases or vhosts")]
     if condition is None:
-        remedy = settings.serve(plane.namespace) if plane.external else "start its operator"
+        remedy = (
+            settings.serve(plane.namespace) if plane.external else "start the operator that manages this ControlPlane"
+        )
         return [
             *checks,
             fail(

@@ -147,7 +147,10 @@ async def health(server: str) -> list[Check]:
             text = f"OpenBao at {server} may be sealed or down behind a proxy: the TLS handshake was interrupted"
             return [warn(AREA, text, _CHECK_SEAL)]
         where = urlsplit(server).netloc
-        text = f"OpenBao at {where} is unreachable from here ({type(error).__name__}); rely on the secret store status"
+        text = (
+            f"OpenBao at {where} is unreachable from here ({type(error).__name__}); the secret store's status"
+            " shows whether the cluster can reach it"
+        )
         return [warn(AREA, text, "run `c5c3-orders doctor` in a worker pod, where that hostname resolves")]
     except (aiohttp.ClientError, OSError) as error:
         return [_unchecked(server, error)]
@@ -157,7 +160,7 @@ async def health(server: str) -> list[Check]:
         fault, remedy = _UNHEALTHY[status]
         return [fail(AREA, f"OpenBao at {server} {fault}", remedy)]
     if status >= 400:
-        return [warn(AREA, f"OpenBao at {server} failed its health check with HTTP {status}", "check its logs")]
+        return [warn(AREA, f"OpenBao at {server} failed its health check with HTTP {status}", "check OpenBao's logs")]
     return [ok(AREA, f"OpenBao at {server} is unsealed"), *versions.OPENBAO.checks(_version(body), server)]
 
 
