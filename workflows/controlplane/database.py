@@ -48,7 +48,7 @@ def set_by_hand(before: Condition | None) -> Verdict | None:
 def without_check(plane: ControlPlane, before: Condition | None) -> Verdict | None:
     """Returns the verdict of a plane that has no database or has passed the check. None if the check is due."""
     if not plane.issues_credentials:
-        message = "The ControlPlane does not issue database credentials, so no onboarding is needed."
+        message = "The ControlPlane does not issue database credentials, so OpenBao needs no connection to MariaDB."
         return Verdict(type=_TYPE, status=True, reason=reasons.NO_DATABASE, message=message)
     if before is not None and before.reason == reasons.ONBOARDED:
         return onboarded(plane)
@@ -91,7 +91,10 @@ def checking_role(plane: ControlPlane) -> tuple[str, Role]:
 
 
 def unchecked_while_paused() -> Verdict:
-    message = "The connection from OpenBao to MariaDB is not tested while the ControlPlane is paused. Unpause it."
+    message = (
+        "The connection from OpenBao to MariaDB is not tested while the ControlPlane is paused. Unpause the"
+        " ControlPlane to run the test."
+    )
     return not_ready(_TYPE, reasons.WAITING_FOR_ONBOARDING, message)
 
 
@@ -99,7 +102,8 @@ def not_onboarded(plane: ControlPlane, cause: str) -> Verdict:
     command = f"c5c3-orders openbao setup-database-tenant {plane.namespace} {plane.metadata.name}"
     command += f" --kubeconfig FILE {LOGIN_OPTIONS}"
     message = (
-        f"OpenBao has not yet run a test statement on the ControlPlane's MariaDB: {cause}. Onboard it with `{command}`."
+        f"OpenBao has not yet run a test statement on the ControlPlane's MariaDB: {cause}. Set up the connection with"
+        f" `{command}`."
     )
     return not_ready(_TYPE, reasons.WAITING_FOR_ONBOARDING, message)
 

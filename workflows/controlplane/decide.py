@@ -45,7 +45,7 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
     # K-ORC gets a recorded login before any probe, and so during an outage too, because deletions need its Secrets.
     writes = probing.korcs_writes(seen) if probing.is_recorded(seen) else ()
     if writes:
-        return while_probing(probing, seen, "Writing the Secrets for K-ORC.", *writes)
+        return while_probing(probing, seen, "Writing the Secrets that K-ORC uses to log in to Keystone.", *writes)
 
     keystone_id = probe.keystone_id(probing, seen)
     if not keystone_id:

@@ -157,8 +157,8 @@ def _cause(probing: Probing, probe: Child) -> tuple[str, str]:
         message = (
             f"Keystone rejected the application credential of {plane.admin_user!r}. Its secret may be wrong, it may"
             " have expired, or its user or project may be disabled. With disable_user_account_days_inactive, Keystone"
-            " disables such a user unless it has the option ignore_user_inactivity. To replace the credential, run"
-            f" {plane_update(plane.key, '--credential')}. K-ORC: {report}"
+            " disables a user who only uses application credentials, unless it has the option ignore_user_inactivity."
+            f" To replace the credential, run {plane_update(plane.key, '--credential')}. K-ORC: {report}"
         )
         return korc.AUTHENTICATION_FAILED, message
     if status == 403:

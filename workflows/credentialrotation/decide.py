@@ -83,7 +83,8 @@ def _waiting(target: Target, replaces: str, *, request: bool) -> RotationDecisio
 def _replaced(target: Target) -> RotationDecision:
     message = (
         f"{target.title} has been replaced. This CredentialRotation has no further effect until its spec is edited."
-        " Recreating it triggers another rotation, so remove it from Git before you delete it."
+        " Recreating it triggers another rotation, so if a GitOps tool manages it, remove it from Git before you"
+        " delete it."
     )
     return _done(reasons.TRIGGERED, message)
 

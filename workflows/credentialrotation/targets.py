@@ -85,7 +85,8 @@ def admin_credential(plane: ControlPlane, live: Child | None, *, served: bool) -
         if served:
             message = (
                 f"ControlPlane {plane.key} is managed by c5c3-orders, which does not create an admin application"
-                " credential. To replace its admin credential, update its Secret and delete this rotation."
+                " credential. To replace its admin credential, update that credential's Secret and delete this"
+                " CredentialRotation."
             )
         missing = false_verdict(reasons.WAITING_FOR_CREDENTIAL, message)
         return Target(title=title, current="", works=False, missing=missing, cause=message)

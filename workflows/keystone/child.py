@@ -39,7 +39,9 @@ _READ_ONLY_DOMAIN = (
     " project in an SQL domain."
 )
 _NO_LOGIN = {"secretName": "c5c3-let-go", "cloudName": "none"}
-_DETACHED = "detached a Keystone resource that this order may not own, so it is kept when the child is deleted"
+_DETACHED = (
+    "this order may not own the Keystone resource, so the resource will be kept when its K-ORC object is deleted"
+)
 
 
 # -- states -----------------------------------------------------------------------------------------------------------

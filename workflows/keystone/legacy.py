@@ -64,7 +64,8 @@ def check_shared(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
         return None
     if adoption.is_interim(child):  # nothing was delivered yet, so the order can start again
         message = (
-            f"{mention(probed.child)} has adopted the resource of another order. It will be detached and recreated."
+            f"{mention(probed.child)} has adopted the resource of another order. The operator will recreate the"
+            " object, and leave that resource in Keystone."
         )
         return ChildState(phase=Phase.WAITING, message=message, writes=(abandon(child, probed.child),))
 

@@ -70,7 +70,10 @@ def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]
     # A credential keeps the roles that it was made with. So the first one waits for all that were ordered with it.
     pending = _pending_assignment(assignments)
     if pending and not inputs.order.status.get("credentialID"):
-        message = f"Waiting for KeystoneRoleAssignment {pending!r} to assign another role."
+        message = (
+            f"Waiting for KeystoneRoleAssignment {pending!r} to assign its role, so that the credential includes that"
+            " role."
+        )
         return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING, message)
     return None
 
@@ -110,7 +113,7 @@ def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | Non
             message = (
                 f"Cannot create a new credential while KeystoneRoleAssignment {assignment['metadata']['name']!r}"
                 f" assigns the role {role!r}, which ControlPlane {inputs.order.plane_key} no longer allows. Delete"
-                " that order."
+                " that KeystoneRoleAssignment."
             )
             return not_ready(reasons.CREDENTIAL_READY, reasons.ROLE_NOT_ALLOWED, message, REFRESH_SECONDS)
     if all(map(_is_deleting, bound)):

@@ -70,7 +70,7 @@ def decide_new(order: OrderRef, type_: ServiceType, seen: Seen) -> ChildState:
     holder = seen.claims.get(type_.claim)
     if holder is None:
         claim = acquire_claim(plane.namespace, type_.claim, "servicetype")
-        return ChildState(phase=Phase.WAITING, message="Claiming the service type.", writes=(claim,))
+        return ChildState(phase=Phase.WAITING, message="Reserving the service type for this order.", writes=(claim,))
     if holder != order.workflow_id:
         lease = f"Lease {plane.namespace}/{type_.claim}"
         message = f"Another order has claimed the service type {type_.declared!r} or an alias ({lease}). {_REMEDY}"

@@ -67,8 +67,11 @@ def _fate(spec: KeystoneProjectSpec, live: Child) -> str:
     if projects.is_retained(live) and spec.deletion_policy != "Delete":
         return "The project is kept when this order is deleted."
     if spec.keeps_project:
-        return "The project is not marked as retained yet, but deleting this order leaves it in Keystone."
-    return "The project is deleted with this order, unless another order is using it at that time."
+        return (
+            "Deleting this order leaves the project in Keystone, although its K-ORC object is not marked as retained"
+            " yet."
+        )
+    return "Deleting this order deletes the project, unless another order is using the project at that time."
 
 
 def _project(order: OrderRef, spec: KeystoneProjectSpec, children: Manifests) -> probing.Probed:

@@ -34,7 +34,7 @@ from workflows.reconcile.naming import CLAIMS, GRANT, claim_name
 from workflows.reconcile.observed import Body, Seen, mention, reference, reference_to
 from workflows.reconcile.order import OrderRef
 
-_LEFT = "detached a role assignment: another order owns it, so it is kept in Keystone"
+_LEFT = "stopped managing a role assignment: another order owns it, so it is kept in Keystone"
 
 
 # -- the grant --------------------------------------------------------------------------------------------------------

@@ -68,6 +68,7 @@ def decide_ungranted(assignment: Body, described: str, children: Manifests, seen
 def _describe_collision(described: str) -> str:
     return (
         f"The {described} is already assigned in Keystone, directly or as an inherited role, and no order has granted"
-        " it. The assignment is left unchanged, even if this order is deleted. To keep it as it is, delete this order."
-        " If an administrator removes the assignment, the order grants the role within minutes."
+        " it. The assignment is left unchanged, even if this order is deleted. If the existing assignment is all you"
+        " need, delete this order. If an administrator removes the assignment, the order grants the role within"
+        " minutes."
     )

@@ -25,7 +25,7 @@ class BlockCondition:
         if not sweep.left:
             return None
         message = (
-            f"Removing children that are no longer in the spec ({len(sweep.left)} remaining). Waiting for"
+            f"Removing resources that are no longer in the order's spec ({len(sweep.left)} remaining). Waiting for"
             f" {sweep.left[0]}"
         )
         return self._wait(message, sweep)
@@ -36,7 +36,7 @@ class BlockCondition:
         former  names those children in the message
         status  the block's status meanwhile
         """
-        left = "; ".join(sweep.left) or "its children to be read"
+        left = "; ".join(sweep.left) or "the operator to read the order's objects"
         message = f"The order previously declared {former}, which must be removed first. Waiting for {left}"
         return replace(self._wait(message, sweep), fields={self.field: status})
 

@@ -65,9 +65,9 @@ def name_other_services(registered: Decision, others: Sequence[Child]) -> Decisi
 def _decide_service(order: ServiceOrder, entry: Entry, seen: Seen) -> ChildState:
     probed = entry.probed(
         remedy=(
-            "Existing services are not adopted automatically. Set spec.catalog.adopt to true to adopt this service, or"
-            " create an order with a different serviceName. An adopted service is deleted with the order, and so are"
-            " all its endpoints."
+            "Existing services are not adopted automatically. Set spec.catalog.adopt to true to adopt this"
+            " service, or create an order with a different serviceName. After adoption, deleting the order"
+            " deletes the service and all its endpoints."
         ),
         recreate=recreate.catalog(order.spec) if order.spec else "",
     )

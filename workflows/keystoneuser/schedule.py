@@ -83,7 +83,7 @@ def delay(
     if deleting:
         names = ", ".join(f'"{name}"' for name in sorted(deleting))
         until = f'KeystoneApplicationCredential(s) {names} in namespace "{namespace}" are deleted'
-        return Delay(f"{until}, because their teardown logs in with the current password", FROZEN_SECONDS)
+        return Delay(f"{until}, because revoking them requires the current password", FROZEN_SECONDS)
     if isinstance(delivery, Verdict):
         return _until_delivered(delivery)
     verdict = decide_delivery(delivery, seen).verdict

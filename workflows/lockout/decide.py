@@ -214,7 +214,7 @@ def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datet
     orders = [_restored(lockout, order, unusable, _age(report, now)) for order in tenant.orders]
     if tenant.unread:
         orders.append(
-            _of_cluster(f"their credentials will be replaced once their cluster is reachable: {tenant.unread}")
+            _of_cluster(f"the orders' credentials will be replaced once their cluster is reachable: {tenant.unread}")
         )
     if _age(report, now) > RESTORED_SECONDS:
         # The undo has to end, so the orders that are still not Ready are reported with their cause and given up.
@@ -260,13 +260,13 @@ def _not_yet_stopped(tenant: Tenant, report: Report, now: datetime) -> list[Acce
     is_late = _age(report, tenant.read_at or now) > REFUSED_SECONDS
     if tenant.unread:
         # No step begins to write unless it has read its order, so the wait is enough.
-        entry = _of_cluster(f"their status may not show the lockout: {tenant.unread}")
+        entry = _of_cluster(f"the orders' status may not show that access is revoked: {tenant.unread}")
         return [entry.model_copy(update={"done": is_late})]
     silent = [order for order in tenant.orders if not order.reports_lockout and not order.frozen_by]
     if is_late:
         # An order that was created during the phase never runs a step, even if it has not reported that yet.
         silent = [order for order in silent if not order.is_created_after(report.entered)]
-    message = f"it has not reported {ACCESS_REVOKED} yet, so one of its steps may still make changes"
+    message = f"the order has not reported {ACCESS_REVOKED} yet, so a reconciliation in progress may still make changes"
     return [Access(order=order.title, what=WHOLE_ORDER, final=is_late, message=message) for order in silent]
 
 
@@ -279,8 +279,8 @@ def _projects_without_child(lockout: Lockout, accesses: Sequence[Access]) -> lis
             order=order,
             what=f"project {project_id}",
             final=True,
-            message="Its order was deleted during the lockout. If the project was retained, it is still disabled:"
-            f" `openstack project set --enable {project_id}`",
+            message="The project's order was deleted while access was revoked. If the project was retained, it is"
+            f" still disabled. To enable it, run `openstack project set --enable {project_id}`",
         )
         for project_id, order in lockout.disabled_projects.items()
         if project_id not in found and order not in unfinished
@@ -305,10 +305,12 @@ def _restored(lockout: Lockout, order: TenantOrder, unusable: set[str], waited: 
         if order.had_role:  # an order keeps its role while it waits, but cannot grant it again
             return entry.model_copy(update={"final": True, "message": order.cause})
         return entry.model_copy(
-            update={"done": True, "message": f"It was not Ready before the lockout either. {order.cause}"}
+            update={"done": True, "message": f"The order was not Ready before access was revoked either. {order.cause}"}
         )
     if order.is_duplicate:
-        return entry.model_copy(update={"final": True, "message": f"Another order has its role now. {order.cause}"})
+        return entry.model_copy(
+            update={"final": True, "message": f"Another order now manages the same role assignment. {order.cause}"}
+        )
     return entry.model_copy(update={"message": order.cause})
 
 
@@ -321,8 +323,8 @@ def _obstacle(lockout: Lockout, order: TenantOrder) -> str:
         return f"ControlPlane {plane.key} is paused. The order resumes once the annotation {PAUSED} is removed."
     if order.paused and order.version not in lockout.intact:
         return (
-            "It is paused, and the pause may be blocking a pending change. To resume it, run"
-            f" `c5c3-orders unpause {order.ref.workflow_id}`."
+            "The order is paused, and the pause may be blocking a pending change. To resume it, run `c5c3-orders"
+            f" unpause {order.ref.workflow_id}`."
         )
     return ""
 

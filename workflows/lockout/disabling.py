@@ -55,14 +55,14 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
     what  names the resource in the lockout's report, such as `user nova`
     """
     if child.deleting:
-        return pending(what, f"It is being deleted ({korc.quoted(child)}).")
+        return pending(what, f"The resource is being deleted ({korc.quoted(child)}).")
     if not child.status.id:
         retry = _retry_creation(child, children, lockout, seen)
-        return pending(what, f"K-ORC has not found it in Keystone yet ({korc.quoted(child)}).", retry)
+        return pending(what, f"K-ORC has not found the resource in Keystone yet ({korc.quoted(child)}).", retry)
 
     before = recorded(child)
     if before is Before.GONE:
-        return done(what, "It no longer exists in Keystone.")
+        return done(what, "The resource no longer exists in Keystone.")
     request = lockout.requested.isoformat()
     is_disabled = adoption.declares_disabled(child)
     # A repeated command reads the resource again, because an administrator may have enabled it since.
@@ -71,7 +71,9 @@ def decide_disabled(what: str, child: Child, children: Manifests, lockout: Locko
         return _wait_for_report(what, child, children, seen, enabled=False)
     if not is_disabled and before is Before.ENABLED and not korc.up_to_date(child):
         # An undo was interrupted. An import could still show the resource as the lockout has left it.
-        return pending(what, "It is being disabled again.", [_disable(child, before, request, children, None)])
+        return pending(
+            what, "The resource is being disabled again.", [_disable(child, before, request, children, None)]
+        )
     return _read_and_disable(what, child, request, children, seen)
 
 
@@ -79,7 +81,7 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     """Enables the resource if the lockout has disabled it, and then removes the lockout's annotations."""
     before = recorded(child)
     if before is Before.GONE:
-        return impossible(what, "It no longer exists in Keystone.")
+        return impossible(what, "The resource no longer exists in Keystone.")
     if korc.vanished(child):
         return _after_404(what, child, children, seen)
 
@@ -90,7 +92,9 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     if before is not Before.ENABLED:
         if adoption.declares_disabled(child):
             return impossible(
-                what, "It stays disabled, because it is not known to have been enabled before the lockout.", forget
+                what,
+                "The resource stays disabled, because it may already have been disabled before access was revoked.",
+                forget,
             )
         return done(what, writes=forget)
 
@@ -160,7 +164,7 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     """Imports the resource to record whether it was enabled, and then disables it."""
     if not lookup.is_importable(child.status.id):  # fall back to the child's own status
         disable = _disable(child, _state_to_record(child, reported=child), request, children, None)
-        return pending(what, "It is about to be disabled.", [disable])
+        return pending(what, "The resource is about to be disabled.", [disable])
 
     probe = _read(what, child, children, seen)
     if isinstance(probe, Progress):
@@ -168,12 +172,12 @@ def _read_and_disable(what: str, child: Child, request: str, children: Manifests
     if _state_in(probe) is _state_in(child) is Before.DISABLED and _is_latched_as_disabled(child):
         # This happens after a restore. Writing the spec would wake K-ORC, which would undo an administrator's rename.
         was_read = annotate(reference_to(child), _READ_FOR, request)
-        return pending(what, "It is still disabled.", [was_read, write(Act.DELETE, reference_to(probe))])
+        return pending(what, "The resource is still disabled.", [was_read, write(Act.DELETE, reference_to(probe))])
     is_enabled_by_hand = _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child)
     if is_enabled_by_hand and not adoption.changed_by_hand(child, probe):
         return _wake_to_disable(what, child, probe, children, seen)
     disable = _disable(child, _state_to_record(child, reported=probe), request, children, probe)
-    return pending(what, "It is about to be disabled.", [disable, write(Act.DELETE, reference_to(probe))])
+    return pending(what, "The resource is about to be disabled.", [disable, write(Act.DELETE, reference_to(probe))])
 
 
 def _is_latched_as_disabled(child: Child) -> bool:
@@ -184,7 +188,7 @@ def _enable(what: str, child: Child, children: Manifests, seen: Seen) -> Progres
     def enable(probe: Child | None) -> Write:
         return _write(child, children, probe, enabled=True)
 
-    return read_and_write(what, "It is about to be enabled.", child, enable, children, seen)
+    return read_and_write(what, "The resource is about to be enabled.", child, enable, children, seen)
 
 
 def read_and_write(
@@ -227,9 +231,11 @@ def _read(what: str, child: Child, children: Manifests, seen: Seen) -> Child | P
         case Found(probe):
             pass
     if not korc.up_to_date(probe) and korc.age(probe, seen.now) < korc.RESPONSE_TIME:
-        return pending(what, "K-ORC is reading it from Keystone.")  # it reports the id first
+        return pending(what, "K-ORC is reading the resource from Keystone.")  # it reports the id first
     if child.kind == KORC_PROJECT and _state_in(probe) is Before.UNKNOWN:
-        return pending(what, f"K-ORC has not reported its tags, which an update would erase ({korc.quoted(probe)}).")
+        return pending(
+            what, f"K-ORC has not reported the project's tags, which an update would erase ({korc.quoted(probe)})."
+        )
     return probe
 
 
@@ -250,7 +256,7 @@ def _record_gone(what: str, child: Child, wanted: Lookup, proof: Child) -> Progr
         again = [write(Act.DELETE, body) for body in (*wanted.probes, reference_to(proof))]
         return pending(what, wanted.message, [*again, annotate(reference_to(child), MISSED, "true")])
     record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
-    return pending(what, "It no longer exists in Keystone.", [record])
+    return pending(what, "The resource no longer exists in Keystone.", [record])
 
 
 def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests, seen: Seen) -> Progress:
@@ -259,9 +265,9 @@ def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests,
     A write of the same spec would not wake K-ORC, so the child is unlatched instead.
     """
     if not korc.idle(child):
-        return wait_for_korc(what, "Waiting for K-ORC to disable it", child, children, seen)
+        return wait_for_korc(what, "Waiting for K-ORC to disable the resource", child, children, seen)
     writes = [unlatch(child, seen.now), write(Act.DELETE, reference_to(probe))]
-    return pending(what, "K-ORC is about to disable it.", writes)
+    return pending(what, "K-ORC is about to disable the resource.", writes)
 
 
 def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *, enabled: bool) -> Progress:
@@ -277,8 +283,8 @@ def _wait_for_report(what: str, child: Child, children: Manifests, seen: Seen, *
     state = decide_child(reference_to(child), children.marks, seen)
     verb = "enable" if enabled else "disable"
     if state.phase is Phase.FAILED and not korc.may_recover(child):
-        return impossible(what, f"Keystone rejected the request to {verb} it ({korc.quoted(child)}).")
-    return wait_for_korc(what, f"Waiting for K-ORC to {verb} it", child, children, seen)
+        return impossible(what, f"Keystone rejected the request to {verb} the resource ({korc.quoted(child)}).")
+    return wait_for_korc(what, f"Waiting for K-ORC to {verb} the resource", child, children, seen)
 
 
 def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
@@ -292,7 +298,9 @@ def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Prog
     wake_up = unlatch(child, seen.now)
     if change := adoption.changed_by_hand(child, probe):
         wake_up = patch(reference_to(child), {"spec": {"resource": change}})
-    return pending(what, "K-ORC is reading it from Keystone again.", [wake_up, write(Act.DELETE, reference_to(probe))])
+    return pending(
+        what, "K-ORC is reading the resource from Keystone again.", [wake_up, write(Act.DELETE, reference_to(probe))]
+    )
 
 
 def _state_in(reported: Child) -> Before:
@@ -318,7 +326,7 @@ def _write(
         "metadata": {"annotations": {**(annotations or {}), MISSED: None}},
         "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {**by_hand, "enabled": enabled}},
     }
-    log = "enabled after a lockout" if enabled else "disabled for a lockout"
+    log = "enabled to restore the tenant's access" if enabled else "disabled to revoke the tenant's access"
     return patch(reference_to(child), change, log=log)
 
 
@@ -330,5 +338,5 @@ def _lookup_of(child: Child, children: Manifests, seen: Seen) -> Lookup:
     proof = lookup.proof_for(stem + lookup.PROOF_AFTER, child.kind, children.marks, plane, plane.cred_ref)
     message = "Keystone has not responded yet"
     if seen.of(proof) is not None:  # it is made only after an empty probe
-        message = "It was not found in Keystone, or a gateway responded instead of Keystone"
+        message = "The resource was not found in Keystone, or a gateway responded instead of Keystone"
     return Lookup(probes=[probe], proof=proof, marks=children.marks, message=message, expires=True)

@@ -25,8 +25,9 @@ _ASSIGNMENT = "assign"
 _CREDENTIALS = "application credentials"
 _IN_DOUBT = "Waiting for Keystone to confirm whether the user still exists."
 _RESTRICTED = (
-    "Keystone rejects them while their user is disabled. The ControlPlane's admin credential is a restricted"
-    " application credential and cannot delete them, so the operator deletes them after the lockout is undone."
+    "Keystone rejects these application credentials while their user is disabled. The ControlPlane's admin credential"
+    " is a restricted application credential and cannot delete them, so the operator deletes them after access is"
+    " restored."
 )
 
 

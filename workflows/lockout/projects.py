@@ -45,7 +45,7 @@ def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
 
     if keystone_name_key(adoption.name_of(project)) == keystone_name_key(children.plane.admin_project):
         return impossible(
-            what, "It is the ControlPlane's admin project, so disabling it would lock out the ControlPlane."
+            what, "This is the ControlPlane's admin project, so disabling it would lock out the ControlPlane."
         )
     progress = disabling.decide_disabled(what, project, children, lockout, seen)
     return _with_id(progress, project) if disabling.recorded(project) is Before.ENABLED else progress

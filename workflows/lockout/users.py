@@ -40,7 +40,9 @@ def decide_user(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
 def _lock_out(user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     what = f"user {adoption.name_of(user)}"
     if _is_admin(user, children, seen):
-        return impossible(what, "It is the ControlPlane's admin user, so disabling it would lock out the ControlPlane.")
+        return impossible(
+            what, "This is the ControlPlane's admin user, so disabling it would lock out the ControlPlane."
+        )
     return disabling.decide_disabled(what, user, children, lockout, seen)
 
 
@@ -85,7 +87,7 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
     made_by_undo = [
         number for number, secret in secrets.items() if secret.metadata.annotations.get(_MADE_BY) == request
     ]
-    message = "Waiting for its password to be replaced."
+    message = "Waiting for the user's password to be replaced."
 
     if not made_by_undo:
         # The number is above that of every existing Secret, because the tenant may know any of their passwords.
@@ -95,7 +97,9 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
 
     number = max(made_by_undo)
     if not passwords.applied_password(user):  # K-ORC would only record the new password
-        return disabling.wait_for_korc(what, "K-ORC has not reported its password yet", user, children, seen)
+        return disabling.wait_for_korc(
+            what, "K-ORC has not reported the status of the user's password yet", user, children, seen
+        )
     if current < number:
         change = {
             "metadata": {"annotations": {passwords.GENERATION: str(number), disabling.MISSED: None}},
@@ -104,7 +108,7 @@ def _replace_password(what: str, user: Child, children: Manifests, lockout: Lock
         replacing = patch(reference_to(user), change)
         return disabling.read_and_write(what, message, user, lambda _probe: replacing, children, seen)
     if not passwords.is_applied(children, user, current):
-        return disabling.wait_for_korc(what, "Keystone does not have its new password yet", user, children, seen)
+        return disabling.wait_for_korc(what, "Keystone does not have the user's new password yet", user, children, seen)
     if superseded := passwords.superseded(children, current, seen):
         return pending(what, message, superseded)
     return None

@@ -40,11 +40,12 @@ def blocker(generations: Generations, state: ChildState, removing: Removing) -> 
     if not live or state.phase in (Phase.REFUSED, Phase.FAILED):
         return state
     if generations.defect:
-        message = f"Generation {live} {generations.defect}. {state.message}".strip()
+        message = f"The current credential (generation {live}) {generations.defect}. {state.message}".strip()
         return replace(state, phase=Phase.WAITING, message=message)
     if removing.left and revocation_is_overdue(generations):
         message = (
-            f"Generation {live} works, but a previous credential has not been revoked. {pending(generations, removing)}"
+            f"The current credential (generation {live}) works, but a previous credential has not been revoked."
+            f" {pending(generations, removing)}"
         )
         return ChildState(phase=Phase.FAILED, message=message)
 
@@ -54,7 +55,10 @@ def blocker(generations: Generations, state: ChildState, removing: Removing) -> 
     expires_at = generations.status.expires_at
     expiry = f"until {rfc3339(expires_at)}" if expires_at else "in the meantime"
     cause = state.message or pending(generations, removing)
-    message = f"The rotation has not succeeded after several minutes. Generation {live} works {expiry}. {cause}"
+    message = (
+        f"The rotation has not succeeded after several minutes. The current credential (generation {live}) works"
+        f" {expiry}. {cause}"
+    )
     return ChildState(phase=Phase.FAILED, message=message.strip())
 
 
@@ -62,7 +66,9 @@ def working(generations: Generations, reporting: Reporting, message: str, waits_
     """Returns the True condition. If `waits_for` describes unfinished work, the order is checked again soon."""
     delete_at = generations.status.previous_delete_at
     if generations.in_grace and delete_at:
-        message += f" Generation {generations.previous} will be deleted at {rfc3339(delete_at)}."
+        message += (
+            f" The previous credential (generation {generations.previous}) will be deleted at {rfc3339(delete_at)}."
+        )
         if generations.live and generations.due:
             command = f"c5c3-orders rotate --now {generations.terms.order_id}"
             message += (
@@ -86,7 +92,10 @@ def working(generations: Generations, reporting: Reporting, message: str, waits_
 def summary(generations: Generations, login_state: ChildState) -> str:
     """Returns the message of the True condition. It names the live generation, and any obstacle to the next one."""
     series = generations.terms
-    sentences = [f"Generation {generations.live} (id {generations.reported().id}) logs in as {series.holder}."]
+    sentences = [
+        f"The current credential (generation {generations.live}, id {generations.reported().id}) logs in as"
+        f" {series.holder}."
+    ]
     if series.restriction is not None and series.restriction.text:
         sentences.append(series.restriction.summary)
     if series.creation_blocker:
@@ -103,8 +112,8 @@ def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
         return ""
     named = f", such as {leftovers}" if leftovers else ""
     return (
-        f"After a restore or the loss of a child, Keystone may have credentials that no order will revoke{named}. Check"
-        f" `openstack application credential list --user {generations.terms.scope[0]}`."
+        "After a restore or the loss of a K-ORC object, Keystone may have credentials that no order will"
+        f" revoke{named}. Check `openstack application credential list --user {generations.terms.scope[0]}`."
     )
 
 
@@ -113,9 +122,12 @@ def pending(generations: Generations, removing: Removing) -> str:
     if removing.left:
         return f"The order is waiting for {removing.left[0]}."
     if generations.previous and not generations.in_grace:
-        return f"Generation {generations.previous} is kept, because the delivered Secret still contains it."
+        return (
+            f"The previous credential (generation {generations.previous}) is kept, because the delivered Secret still"
+            " contains it."
+        )
     if generations.live and generations.wanted != generations.live:
-        return f"Rotating to generation {generations.wanted}."
+        return f"Rotating the credential to generation {generations.wanted}."
     return ""
 
 

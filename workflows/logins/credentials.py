@@ -126,10 +126,18 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
     removing = _decide_removal(generations, 0)
     pending = condition.pending(generations, removing)
     if removing.left and condition.revocation_is_overdue(generations):
-        overdue = ChildState(phase=Phase.FAILED, message=f"A retired credential has not been revoked. {pending}")
+        overdue = ChildState(
+            phase=Phase.FAILED,
+            message=f"An application credential that the order no longer requests has not been revoked. {pending}",
+        )
         decision = blocked(reporting.type, series.children.plane, overdue, reporting.reasons)
     else:
-        decision = condition.working(generations, reporting, "The application credential is being retired.", pending)
+        decision = condition.working(
+            generations,
+            reporting,
+            "The application credential will be revoked because the order no longer requests one.",
+            pending,
+        )
     # Without fields, the caller removes `applicationCredential` from the status, and this step no longer runs.
     has_credentials = bool(generations.previous or removing.left)
     return replace(decision, writes=removing.writes, fields=_fields(generations) if has_credentials else {})
@@ -205,7 +213,7 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
     being_revoked = [revocation.name for revocation in revocations(series.children.marks, seen)]
     if credential["metadata"]["name"] in being_revoked:  # that revocation would delete the new credential too
         return ChildState(
-            phase=Phase.WAITING, message=f"Generation {number} will be recreated once it has been revoked."
+            phase=Phase.WAITING, message=f"Credential generation {number} will be recreated once it has been revoked."
         )
 
     if not generations.has_secret(number):
@@ -226,13 +234,19 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
 
 
 def _about_to_be_made(number: int, next_write: Write) -> ChildState:
-    return ChildState(phase=Phase.WAITING, message=f"Generation {number} is about to be created.", writes=(next_write,))
+    return ChildState(
+        phase=Phase.WAITING,
+        message=f"A new credential (generation {number}) is about to be created.",
+        writes=(next_write,),
+    )
 
 
 def _existing_successor(generations: Generations, number: int, login_state: ChildState) -> ChildState:
     """Returns the state of a successor whose child exists. It is ready once the status may switch to it."""
     if generations.is_unusable(number):
-        return ChildState(phase=Phase.WAITING, message=f"Generation {number} is unusable and will be recreated.")
+        return ChildState(
+            phase=Phase.WAITING, message=f"The new credential (generation {number}) is unusable and will be recreated."
+        )
     if refused := restricting.refusal(generations, number):
         return refused
     state = _reported_state(generations, number, login_state)
@@ -240,7 +254,10 @@ def _existing_successor(generations: Generations, number: int, login_state: Chil
     if state.ready and unchecked:
         # Clients may be using a restored credential. It can get its grace period only once K-ORC has found it.
         child = generations.credentials[unchecked[0]]
-        message = f"Waiting for K-ORC to find generation {unchecked[0]} in Keystone: {korc.latest_message(child)}"
+        message = (
+            f"Waiting for K-ORC to find the restored credential (generation {unchecked[0]}) in Keystone:"
+            f" {korc.latest_message(child)}"
+        )
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     return state
 
@@ -254,20 +271,23 @@ def _reported_state(generations: Generations, number: int, login_state: ChildSta
     if state.ready and child.status.id:
         return state
     if failed(child):
-        message = f"Generation {number} has failed, and can only be replaced by a higher generation. {state.message}"
+        message = (
+            f"Credential generation {number} has failed, and can only be replaced by rotating to a higher generation."
+            f" {state.message}"
+        )
         return replace(state, message=message)
     if not login_state.ready:
         if number == generations.live:
             return ChildState(phase=Phase.READY)  # K-ORC cannot check it without the login, but it works for clients
         return _without_login(number, login_state)
     # Even if K-ORC has stopped after a network error, this is a wait, because the state's writes make it try again.
-    message = f"Generation {number} is being created. {state.message}".strip()
+    message = f"Credential generation {number} is being created. {state.message}".strip()
     return replace(state, phase=Phase.WAITING, message=message)
 
 
 def _without_login(number: int, login_state: ChildState) -> ChildState:
     return ChildState(
-        phase=login_state.phase, message=f"Generation {number} cannot be created yet. {login_state.message}"
+        phase=login_state.phase, message=f"Credential generation {number} cannot be created yet. {login_state.message}"
     )
 
 

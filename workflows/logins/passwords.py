@@ -120,7 +120,7 @@ def decide_secret(
     manifest = secret(children, number, taken_over=taken_over, uid=seen.uid)
     live = seen.of(manifest)
     if live is None:
-        message = f"Generation {number} of the password is about to be created."
+        message = f"A new password (generation {number}) is about to be created."
         return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, manifest),))
     if not children.marks.own(live.metadata):
         return ChildState(
@@ -131,7 +131,7 @@ def decide_secret(
 
     if user is None and adopt and MAYBE_RECORDED not in live.metadata.annotations:
         # The Secret was made before `adopt` was set, and K-ORC will only record its password.
-        message = f"{mention(manifest)} is about to be written again, because the user is adopted."
+        message = f"Updating {mention(manifest)}, because the order is now set to adopt an existing Keystone user."
     elif not _has_password(live):
         # A missing password cannot have been applied, so it is safe to fill in.
         message = f"{mention(manifest)} contains no password; generating one."
@@ -146,7 +146,7 @@ def decide_applied(order: OrderRef, children: Manifests, number: int, user: Chil
     if user is None or not is_applied(children, user, number):
         name = children.name(f"{STEM}{number}")
         detail = f": {korc.latest_message(user)}" if user else "."
-        message = f"Generation {number} of the password has not been applied to the user yet (Secret {name}){detail}"
+        message = f"The password (generation {number}) has not been applied to the user yet (Secret {name}){detail}"
         return ChildState(phase=Phase.WAITING, message=message, child=user)
 
     expiry = korc.password_expiry(user)

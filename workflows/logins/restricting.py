@@ -46,7 +46,9 @@ def await_imports(generations: Generations, number: int) -> ChildState | None:
     if worst is None:
         return None
     state = replace(
-        worst, message=f"Generation {number} cannot be created yet. {worst.message}", writes=writes_of(states)
+        worst,
+        message=f"Credential generation {number} cannot be created yet. {worst.message}",
+        writes=writes_of(states),
     )
     if state.phase is not Phase.FAILED:
         return state
@@ -95,8 +97,9 @@ def refusal(generations: Generations, number: int) -> ChildState | None:
     if restriction is None or not lacks_role(generations.credentials[number]):
         return None
     message = (
-        f"Keystone rejected generation {number}, because {generations.terms.holder} lacks a role in spec.roles"
-        f" ({', '.join(restriction.roles)}). Order that role with a KeystoneRoleAssignment, or correct spec.roles."
+        f"Keystone rejected credential generation {number}, because {generations.terms.holder} lacks a role in"
+        f" spec.roles ({', '.join(restriction.roles)}). Order that role with a KeystoneRoleAssignment, or correct"
+        " spec.roles."
     )
     return _with_live(generations, ChildState(phase=Phase.FAILED, message=message))
 
@@ -120,10 +123,10 @@ def check_paths(generations: Generations) -> ChildState | None:
     if not differences:
         return None
     message = (
-        f"Generation {generations.live} does not match spec.accessRules: it allows {', '.join(differences)}, because"
-        " Keystone reuses a user's earlier rules regardless of case. Delete this order and any other with such a rule,"
-        f" run `openstack access rule delete {' '.join(rule_ids)}` with the user's password, and create the order"
-        " again."
+        f"The current credential (generation {generations.live}) does not match spec.accessRules: it allows"
+        f" {', '.join(differences)}, because Keystone reuses a user's earlier rules regardless of case. Delete this"
+        f" order and any other with such a rule, run `openstack access rule delete {' '.join(rule_ids)}` with the"
+        " user's password, and create the order again."
     )
     return ChildState(phase=Phase.FAILED, message=message)
 
@@ -139,7 +142,7 @@ def _with_live(generations: Generations, state: ChildState) -> ChildState:
     if not generations.live:
         return state
     defect = generations.defect or "is still in the Secret, but its tokens lack that role too"
-    return replace(state, message=f"{state.message} Generation {generations.live} {defect}.")
+    return replace(state, message=f"{state.message} The current credential (generation {generations.live}) {defect}.")
 
 
 def record(generations: Generations) -> tuple[Write, ...]:

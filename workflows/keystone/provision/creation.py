@@ -114,5 +114,5 @@ def take_claim(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None
     claim = probing.acquire_claim(namespace, probed.claim, probed.child["kind"].kind.lower())
     if probed.folded_claim:
         claim = legacy.with_folded_claim(claim, probed.folded_claim)
-    message = f"Claiming the name of {probed.wording.named}."
+    message = f"Reserving the name of {probed.wording.named} so that no other order can use it."
     return ChildState(phase=Phase.WAITING, message=message, writes=(claim,))

@@ -110,7 +110,10 @@ def _copy_to_child(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Ch
     if differs:
         change["enabled"] = enabled
     copy = patch(reference_to(child), {"spec": {"resource": change}})
-    message = f"Copying the project's tags and description from Keystone to {mention(wanted)}."
+    message = (
+        f"Copying the project's tags and description from Keystone to {mention(wanted)}, so that K-ORC does not"
+        " overwrite them."
+    )
     return ChildState(phase=Phase.WAITING, message=message, writes=(copy,), child=child)
 
 

@@ -101,7 +101,7 @@ class ProbeWait:
 BEFORE_CREATION = ProbeWait(
     phase=Phase.PROBING,
     missing="Checking whether {named} already exists.",
-    deleting="An earlier probe for {named} is still being deleted.",
+    deleting="Waiting for an earlier K-ORC lookup of {named} to be deleted before checking Keystone again.",
     pending="Still checking whether {named} already exists: {report}",
 )
 BEFORE_WRITE = ProbeWait(
@@ -132,7 +132,7 @@ def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | 
 
     if not as_declared(probe, probed.probe):
         # A probe with another filter does not show which resource K-ORC would adopt or delete now.
-        message = f"The probe for {named} is out of date and will be repeated."
+        message = f"The Keystone lookup of {named} is out of date and will be repeated."
         return ChildState(phase=wait.phase, message=message, writes=(probed.probe_deletion,))
 
     if korc.read_probe(probe) is korc.Probe.PENDING:
@@ -154,8 +154,8 @@ def check_name(probed: Probed, child: Child, seen: Seen, after: datetime | None 
 
     if _is_older(probe, korc.reported_at(child)) or _is_older(probe, after):
         message = (
-            f"The probe for {probed.wording.named} is older than the last error of {mention(probed.child)} and will be"
-            " repeated."
+            f"The Keystone lookup of {probed.wording.named} is older than the last error of {mention(probed.child)}"
+            " and will be repeated."
         )
         return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))
 

@@ -60,8 +60,8 @@ def while_disabled(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Ch
     if obstacle:
         return obstacle
     message = (
-        f"{probed.wording.subject} ({child.status.id}) is disabled in Keystone. The order never enables it, and"
-        " resumes once an administrator has enabled it, in Keystone or in its K-ORC object."
+        f"{probed.wording.subject} ({child.status.id}) is disabled in Keystone. The operator will not enable it. The"
+        " order resumes once an administrator has enabled it, either in Keystone or in its K-ORC object."
     )
     return drift.with_probe_refresh(by_id, seen, ChildState(phase=Phase.FAILED, message=message))
 

@@ -26,7 +26,8 @@ _ACCEPT_RENAME = (
     " create it again."
 )
 _LOST_WITH = (
-    "Keystone also removes a role assignment when its user or project is deleted. Resync their orders to check."
+    "Keystone also removes a role assignment when its user or project is deleted. To check for that, resync the"
+    " orders that this order refers to."
 )
 
 

@@ -136,7 +136,8 @@ def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
         if failed := _until_reported([cause], children, seen):
             return failed
     return Reply(
-        failure="K-ORC cannot find a resource that should always exist. A gateway may have no route to Keystone."
+        failure="K-ORC's test lookup of a resource that always exists in Keystone found nothing. A gateway may"
+        " have no route to Keystone."
     )
 
 

@@ -321,6 +321,9 @@ def _hand_over(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | Non
     successor = _successor(entry, declared, seen)
     if plain is None or successor is None or _is_replaced(plain, successor):
         return None
-    message = f"{mention(entry.endpoint(declared))} is handing its endpoint over to {successor.metadata.name}."
+    message = (
+        f"{mention(entry.endpoint(declared))} is being replaced by {successor.metadata.name}. The endpoint stays in"
+        " Keystone."
+    )
     # Without its login, the child cannot write an outdated URL or `enabled` when the patch wakes K-ORC.
     return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(plain, log=message),))

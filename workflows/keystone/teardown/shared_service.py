@@ -21,7 +21,7 @@ from workflows.reconcile.decision import Act, patch, write
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.ownership import Marks
 
-_MESSAGE = "it may have endpoints that others have added, so it cannot be deleted until Keystone responds"
+_MESSAGE = "the service may have endpoints that others have added, so it cannot be deleted until Keystone responds"
 
 
 def is_probed(service: Child) -> bool:

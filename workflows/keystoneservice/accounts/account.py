@@ -220,7 +220,10 @@ def _decide_project(order: ServiceOrder, account: Account, manifest: Body, seen:
 def _collision_remedy(user_name: str) -> str:
     # The plane may have an admin of its own, so `names_admin` does not cover the one of Keystone's bootstrap.
     if keystone_name_key(user_name) == "admin":
-        return "That is usually Keystone's administrator: delete this order, and create it under another name."
+        return (
+            "A user with this name is usually Keystone's administrator: delete this order, and create it under"
+            " another name."
+        )
     return (
         "Existing users are not adopted automatically. Set spec.account.adopt to true to adopt this user, or remove"
         " spec.account. Adoption replaces the user's password."

@@ -47,7 +47,7 @@ def _wait_for_revocations(assignment: Body, marks: Marks, seen: Seen) -> ChildSt
         return None
     for revocation in revocations(marks, seen):
         if revocation.kind == KORC_ROLE_ASSIGNMENT:
-            message = f"It will be assigned once {KORC_ROLE_ASSIGNMENT} {revocation.name} is revoked."
+            message = f"The role will be assigned once {KORC_ROLE_ASSIGNMENT} {revocation.name} is revoked."
             return ChildState(phase=Phase.WAITING, message=message)
     return None
 
@@ -67,8 +67,8 @@ def _wait_for_other_spelling(role: str, assignment: Body, marks: Marks, seen: Se
         if not spelling or keystone_name_key(spelling) != keystone_name_key(role):
             continue
         message = (
-            f"{KORC_ROLE_ASSIGNMENT} {namespace}/{other.metadata.name} assigns it as {spelling!r} and must be revoked"
-            " first."
+            f"{KORC_ROLE_ASSIGNMENT} {namespace}/{other.metadata.name} assigns the same role, spelled {spelling!r},"
+            " and must be revoked first."
         )
         # If the new assignment exists already, it would lose its role unnoticed. It is made again afterwards.
         writes = (write(Act.DELETE, assignment),) if seen.of(assignment) else ()
