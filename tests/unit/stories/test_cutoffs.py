@@ -152,7 +152,8 @@ async def test_undo_leaves_a_user_alone_that_has_taken_the_name_during_the_locko
     story.keystone.add("User", "one-user")
     story.delivered.clear()
     (user,) = await lockout.undo()
-    assert (user.final, user.message, story.keystone.trespasses) == (True, "It no longer exists in Keystone.", [])
+    assert (user.final, user.message) == (True, "The resource no longer exists in Keystone.")
+    assert story.keystone.trespasses == []
 
 
 @in_memory(Entries)
@@ -164,7 +165,7 @@ async def test_undo_does_not_make_an_endpoint_again_that_was_deleted_during_the_
     await lockout.take()
     story.keystone.remove(*story.keystone.list("Endpoint", {}))
     (endpoint,) = await lockout.give_back()
-    assert (endpoint.message, story.rows("Endpoint")) == ("It no longer exists in Keystone.", [])
+    assert (endpoint.message, story.rows("Endpoint")) == ("The resource no longer exists in Keystone.", [])
 
 
 @story_test

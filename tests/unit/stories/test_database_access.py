@@ -145,7 +145,10 @@ async def test_schema_is_not_created_while_a_connection_to_an_earlier_one_cannot
     await story.is_placed("one")
     await story.turns(4)
     refusal = (await story.world.conditions(story.ref("one")))["DatabaseReady"]
-    assert ("denied the request to close their connections" in refusal["message"], story.mariadb.schemas) == (True, {})
+    assert (
+        "denied the request to close the previous users' connections" in refusal["message"],
+        story.mariadb.schemas,
+    ) == (True, {})
     story.mariadb.may_kill = True
     await story.rests()
     assert (ready(await story.find("one")), story.mariadb.connections) == (True, [])

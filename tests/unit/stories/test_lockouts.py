@@ -145,7 +145,7 @@ async def test_an_undo_does_not_wait_for_an_order_that_was_not_ready_before(stor
     monkeypatch.setenv("COLUMNS", "40")
     assert await command(story, undo=True) == 0
     printed = capsys.readouterr().out
-    remark = "It was not Ready before the lockout either. ServiceAccountColl"
+    remark = "The order was not Ready before access was revoked either. ServiceAccountColl"
     assert f"restored      KeystoneUser two-user\n              {remark}" in printed
 
 
@@ -204,7 +204,7 @@ async def test_revoke_and_undo_restore_access_after_the_lockouts_lease_was_delet
     await story.turns(5)
     assert not await logs_in(story, "user")
     assert await command(story, undo=True) == 0
-    assert "revoke it again and then use --undo" in capsys.readouterr().out
+    assert "revoke the namespace again and then use --undo" in capsys.readouterr().out
     await revoked(story)
     assert await undone(story) == {}
     assert await logs_in(story, "credential")

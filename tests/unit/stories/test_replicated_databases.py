@@ -58,7 +58,7 @@ def test_connections_to_a_replica_are_closed_before_and_after_the_login_ends(end
     [
         ("down", "failed or timed out"),
         ("lagging", "until replication has caught up"),
-        ("refusing", "may not close connections"),
+        ("refusing", "lacks permission to close connections"),
         ("added since the setup", "setup-database-tenant"),
     ],
 )
@@ -290,7 +290,7 @@ async def test_repeated_command_closes_the_connections_of_a_server_that_has_caug
     replica = await with_replica(story)
     user = await connected(story)
     replica.users = dict(replica.users)
-    assert "repeat `rotate --now` or `revoke`" in await end(story, "one")
+    assert "repeat the `rotate --now` or `revoke` command" in await end(story, "one")
     replica.connect(user)
     replica.users = story.mariadb.users
     assert MAY_STAY_OPEN not in await end(story, "one")

@@ -86,7 +86,7 @@ async def test_refused_edit_leaves_the_credential_delivered_until_it_is_correcte
     reason, message = await reported(story, order(story))
     assert reason == "CredentialFailed"
     assert cause in message
-    assert "Generation 1 is still in the Secret, but does not have the roles and access rules" in message
+    assert "credential (generation 1) is still in the Secret, but does not have the roles and access rules" in message
     assert await story.auth(order(story)) == before
 
     await edit(story, roles=corrected, accessRules=None)

@@ -120,7 +120,8 @@ async def test_renamed_project_is_not_marked_as_retained_and_the_order_says_so(s
     reason, text = await reported(story, story.ref("one"))
     assert (reason, story.keystone.rows[id_].fields["name"]) == ("ProjectFailed", "maps")
     assert "To accept the new name" in text
-    assert "not marked as retained yet, but deleting this order leaves it" in text
+    assert "Deleting this order leaves the project in Keystone" in text
+    assert "not marked as retained yet" in text
 
 
 @project_test

@@ -188,9 +188,10 @@ async def test_only_role_stays_if_the_new_order_would_not_grant_it(story, obstac
 async def test_revoke_and_undo_report_a_role_that_another_namespace_takes_over(story, capsys):
     await story.serve("two-project", "one-people", "two-people")
     assert await followed(story) == 0
-    assert "a role that another namespace has ordered" in capsys.readouterr().out
+    assert "another namespace has ordered the same role" in capsys.readouterr().out
     await story.turns(8, 1)
-    assert (await undone(story))["KeystoneRoleAssignment one-people"].startswith("Another order has its role now.")
+    remark = (await undone(story))["KeystoneRoleAssignment one-people"]
+    assert remark.startswith("Another order now manages the same role assignment.")
     assert story.is_granted()
 
 

@@ -216,7 +216,7 @@ def test_delivered_generation_outlasts_its_grace_period_while_delivery_is_blocke
     story.raise_by(1)
     story.settle()
     story.wait(3)
-    assert "Generation 1 is kept" in story.settle().verdict.message
+    assert "The previous credential (generation 1) is kept" in story.settle().verdict.message
     story.blocked = False
     story.settle()
     assert sorted(story.credentials) == [2]

@@ -890,7 +890,7 @@ def test_respelled_role_is_assigned_only_after_the_old_assignment_is_gone() -> N
     message = expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.APPLY, role))
     assert "Role 'member'" in message
     live.put(manifests.role_import(live.reg, "member"), *DONE, id_="role-0")
-    assert "assigns it as 'Member'" in expect(decide_on(live, now), "WaitingForServiceAccounts")
+    assert "assigns the same role, spelled 'Member'" in expect(decide_on(live, now), "WaitingForServiceAccounts")
     live.put(manifests.assignment(live.reg, "member"), *DONE)
     expect(decide_on(live, now), "WaitingForServiceAccounts", (Act.DELETE, assign))
     for former in (manifests.assignment(live.reg, "Member"), manifests.assignment(live.reg, "member")):
