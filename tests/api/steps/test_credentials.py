@@ -48,7 +48,7 @@ async def test_first_credential_is_created_only_after_a_role_is_assigned(tenant:
     made = await app["credential-v1"].get()
     id_, secret = made["status"]["id"], (await app["secret-v1"].values())["value"]
     with tenant.untouched():
-        await app.reads("CredentialMinted", None, "Generation 1", id_, "'owner'", "'shop'")
+        await app.reads("CredentialMinted", None, "current credential (generation 1,", id_, "'owner'", "'shop'")
     assert hours(status.pop("lastRotation"), status.pop("nextRotation")) == pytest.approx(720, abs=0.1)
     assert status == {
         "credentialID": id_,
@@ -123,7 +123,7 @@ async def test_raised_generation_rotates_at_once_unless_a_grace_period_is_still_
 ) -> None:
     old = (await app.status())["credentialID"]
     await app.edit(credentialGeneration=5)
-    await app.reads("CredentialMinted", 10, "Generation 2", "Generation 5")
+    await app.reads("CredentialMinted", 10, "current credential (generation 2,", "Credential generation 5")
     status = await app.converge()
     assert (status["previousCredentialID"], status["previousCredentialGeneration"]) == (old, 2)
     assert hours(status["lastRotation"], status["previousCredentialDeleteAt"]) == 24
@@ -151,7 +151,7 @@ async def test_failed_new_credential_is_replaced_only_when_a_higher_generation_i
     await app["credential-v3"].fail("too many credentials")
     await app.edit(credentialGeneration=3)
     with tenant.untouched():
-        await app.reads("CredentialFailed", 10, "Generation 3", "too many credentials")
+        await app.reads("CredentialFailed", 10, "Credential generation 3", "too many credentials")
     assert (app.reasons[1], (await app.status())["credentialGeneration"]) == ("Delivered", 2)
     await (app.edit(credentialGeneration=4) if by == "spec" else app.rotate(2))
     await app.converge()

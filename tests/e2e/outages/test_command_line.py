@@ -235,7 +235,7 @@ async def test_doctor_finds_each_of_many_simultaneous_faults_with_a_remedy(
         ("rights", ("is not allowed to list certificates.cert-manager.io",), "deploy/rbac/management.yaml"),
         ("management", ("the CRD for Endpoint is missing or does not serve openstack.k-orc.cloud/v1alpha1",),
          "install K-ORC"),
-        ("management", ("CobaltCore's operator go-1 is running",), "scale it to zero"),
+        ("management", ("CobaltCore's operator go-1 is running",), "scale CobaltCore to zero"),
         ("management", ("somebody-else holds the Lease", "did not renew it"), "watcher"),
         ("temporal", ("poll", "c5c3-orders"), "c5c3-orders worker"),  # it may have left the list of pollers
         ("temporal", (f"KeystoneProject {served.namespace}/{served.name}", "has no running workflow"), "watcher"),
@@ -244,7 +244,8 @@ async def test_doctor_finds_each_of_many_simultaneous_faults_with_a_remedy(
         ("orders", ("no longer exists", f"Project openstack/{orphan}", f"Lease openstack/{orphan}"),
          "deletes the project"),
         ("orders", ("no longer exists", f"Database team-b/{orphan} on cluster edge-1"), "c5c3-orders revoke team-a"),
-        ("planes", (f"{namespace}/broken", "AdminCredentialReady is not True"), "start its operator"),
+        ("planes", (f"{namespace}/broken", "AdminCredentialReady is not True"),
+         "start the operator that manages this ControlPlane"),
         ("planes", (f"{namespace}/broken", f"SecretStore {namespace}/lost is not Ready"), "OpenBao"),
         ("planes", (f"{namespace}/hollow", f"Secret {namespace}/none", "is missing"), "operator"),
         ("planes", (f"{namespace}/hollow", "Domain hollow-domain-default"), "K-ORC"),

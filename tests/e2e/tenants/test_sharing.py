@@ -90,7 +90,7 @@ async def test_project_stays_for_an_order_of_another_plane(real_stack, shared):
     await shared.maker.project.delete()
     await shared.maker.project.gone()
     assert [row["id"] for row in await real_stack.keystone.projects(name=shared.maker.name)] == [shared.id]
-    assert "unless another order is using it" in promise["message"]
+    assert "unless another order is using the project" in promise["message"]
 
 
 async def test_former_project_of_a_service_stays_for_an_order_that_uses_it(real_stack, register, on_own_plane):
