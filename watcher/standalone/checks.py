@@ -97,7 +97,7 @@ class OtherInstallations:
             if renewed:
                 raise CannotStart(
                     f"{holder} is already reconciling the orders and renewing the Lease {namespace}/{NAME}: stop it,"
-                    f" or set C5C3_OPERATOR_NAMESPACE={namespace} to wait for it"
+                    f" or set C5C3_OPERATOR_NAMESPACE={namespace} to stand by until it stops"
                 )
             self._stopped.add(lease["metadata"]["resourceVersion"])
 

@@ -183,7 +183,7 @@ def describe_unchecked(schema_name: str) -> str:
     return (
         f"MariaDB to confirm that no users issued for schema {schema_name!r} remain. OpenBao cannot query the server."
         " See the worker log for the cause. The platform team should delete the ControlPlane's MariaDB object only if"
-        " the server is permanently gone, because that server stores the schemas of all tenants"
+        " the server and the schemas of all tenants are permanently gone"
     )
 
 

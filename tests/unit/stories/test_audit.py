@@ -91,7 +91,7 @@ async def test_truncated_or_failed_list_is_read_completely_or_reported(story):
 
     story.api.list_limit, story.api.max_db_limit = 4, 4
     (error,) = (await story.audit()).errors
-    assert "the list /services is cut after 4 rows" in error
+    assert "Keystone truncated /services after 4 rows" in error
     story.api.pages = False
     found = await story.audit()
     assert (found.findings, found.complete, found.clean, len(found.errors)) == ((), False, False, 2)

@@ -433,4 +433,4 @@ async def test_unresponsive_worker_and_a_failed_lockout_pass_are_reported(story,
 @story_test
 async def test_suggested_undo_reaches_the_same_cluster(story, capsys):
     await command(story, context="prod eu")
-    assert capsys.readouterr().out.endswith("c5c3-orders revoke team-a --undo --context 'prod eu'\n")
+    assert capsys.readouterr().out.endswith("c5c3-orders revoke team-a --undo '--context=prod eu'\n")

@@ -77,7 +77,7 @@ def plane() -> None:
         Option(
             ["--keep-assigned"],
             is_flag=True,
-            help="Keep the namespace assignments of the ControlPlane that is in the cluster.",
+            help="Keep the live ControlPlane's namespace assignments, and its namespaces for KeystoneServices.",
         ),
         Option(["--whole-cacert"], is_flag=True, help="Include the whole CA bundle, not just Keystone's CA."),
         Option(["--without-secret"], is_flag=True, help="Print only the ControlPlane, to store in Git."),
