@@ -376,7 +376,7 @@ async def test_teardown_waits_until_a_timed_out_step_can_no_longer_write(
         assert world.count("remove_registration") == 1
         timers = [event for event in await flow.events() if event.event_type == EventType.EVENT_TYPE_TIMER_STARTED]
         assert len(timers) == 1
-        assert b"timed out" in timers[0].user_metadata.summary.data
+        assert b"timed-out" in timers[0].user_metadata.summary.data
 
 
 # -- rotation ---------------------------------------------------------------------------------------------------

@@ -343,7 +343,7 @@ async def test_teardown_waits_for_a_timed_out_step_that_may_still_write(serve, l
         assert world.live is None
         timers = [event.user_metadata for event in await flow.events() if event.event_type == _TIMER]
         assert len(timers) == 1
-        assert b"timed out" in timers[0].summary.data
+        assert b"timed-out" in timers[0].summary.data
 
 
 _TIMER = EventType.EVENT_TYPE_TIMER_STARTED

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import os
+import re
 import socket
 import ssl
 import time
@@ -449,7 +450,7 @@ async def test_expired_client_certificate_is_reported_as_a_transient_error(
 ) -> None:
     ended = expired(server.ca)
     error = await refusal(client, server, pair={**server.pair, "tls.crt": ended[0], "tls.key": ended[1]})
-    assert "client certificate, which has expired" in str(error) or "certificate expired" in str(error)
+    assert re.search("client certificate(, which| that) has expired", str(error)) or "certificate expired" in str(error)
     assert error.transient, "cert-manager makes a new one, and each login reads it anew"
     assert server.asked == []
 

@@ -57,7 +57,7 @@ def test_sphinx_build_has_no_warning(tmp_path: Path) -> None:
     )
     assert done.returncode == 0, done.stderr
     kind = (tmp_path / "html" / "kinds" / "keystoneproject.html").read_text()
-    assert "projectName is immutable" in kind, "the tables of the definitions are not in the pages"
+    assert "Immutable. Use at most 64 characters" in kind, "the tables of the definitions are not in the pages"
 
 
 def test_the_restore_page_has_the_tested_query_for_missing_definers() -> None:
