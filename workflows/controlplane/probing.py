@@ -115,7 +115,7 @@ def working(
     plane = probed.as_probed(probing.plane, record)
     message = f"K-ORC logs in to {plane.auth_url} as {plane.admin_user!r}, in region {plane.region!r}."
     if record is not None:
-        message += f" Orders use the verified admin credential {record.digest}."
+        message += f" Orders use the verified admin credential (digest {record.digest})."
     if record is not None and record.digest != probing.digest:
         message += " The updated admin credential has not been verified yet."
     return Verdict(type=_TYPE, status=True, reason=_TYPE, message=message, requeue_after=requeue_after, until=until)

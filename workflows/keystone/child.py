@@ -173,11 +173,13 @@ def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
 
 def retry_latched(child: Child, seen: Seen) -> ChildState:
     """Returns FAILED with K-ORC's terminal error. Once the backoff has passed, it adds the write that retries."""
-    message = f"K-ORC has stopped reconciling {mention(reference_to(child))}: {korc.terminal_error(child)}"
+    message = f"K-ORC failed to reconcile {mention(reference_to(child))}: {korc.terminal_error(child)}"
     if not korc.unlatch_due(child, seen):
-        return ChildState(phase=Phase.FAILED, message=f"{message} (will retry after a delay)", child=child)
+        return ChildState(phase=Phase.FAILED, message=f"{message} (the operator will retry after a delay)", child=child)
     retry = unlatch(child, seen.now)
-    return ChildState(phase=Phase.FAILED, message=f"{message} (retrying now)", writes=(retry,), child=child)
+    return ChildState(
+        phase=Phase.FAILED, message=f"{message} (the operator is retrying now)", writes=(retry,), child=child
+    )
 
 
 # -- conditions -------------------------------------------------------------------------------------------------------

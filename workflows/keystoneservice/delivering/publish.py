@@ -54,7 +54,7 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
     """
     if content is None:
         name = f"Secret {order.plane.namespace}/{delivery.password_name(order.ref, generation)}"
-        return _wait(f"{name} has no password to deliver. Use the `rotate` workflow update to generate a new one.")
+        return _wait(f"{name} has no password to deliver. Use `c5c3-orders rotate ORDER` to generate a new one.")
     # Each check returns None once its part is done.
     return (
         _check_source(order, content, seen)
