@@ -36,7 +36,7 @@ SELDOM = {
     "c5c3_unfinished_rotations",
     "c5c3_expiring_credentials",
 }
-WITHOUT_DATA = {"Failures at Temporal"}
+WITHOUT_DATA = {"Temporal failures"}
 
 
 @dataclass
