@@ -190,7 +190,7 @@ def _decide_domain(probing: Probing, seen: Seen) -> Decision:
         retry = retry_latched(domain, seen)
         return _waiting(retry.message, *retry.writes)
     if not korc.up_to_date(domain):
-        return _waiting(f"{mention(body)} is not Available yet: {korc.latest_message(domain)}")
+        return _waiting(f"{mention(body)} is not Available yet. {korc.quoted(domain)}")
     return Decision(verdict=working(probing, seen, until=seen.now + INTERVAL))
 
 

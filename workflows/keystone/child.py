@@ -157,7 +157,7 @@ def state_of(child: Child, *, is_ready: bool | None = None) -> ChildState:
     if is_ready:
         return ChildState(phase=Phase.READY, child=child)
 
-    message = f"{named} is not Available yet: {korc.latest_message(child)}"
+    message = f"{named} is not Available yet. {korc.quoted(child)}"
     if child.kind == KORC_USER and not child.status.id and korc.http_status(message) == 403:
         message += _READ_ONLY_DOMAIN
     return ChildState(phase=Phase.WAITING, message=message, child=child)

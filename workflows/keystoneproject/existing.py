@@ -111,7 +111,7 @@ def _import_once_checked(
     if not probe.status.id:
         problem = f"Keystone has no project with ID {consent.id}, or a gateway in front of Keystone returned 404."
     elif not korc.up_to_date(probe):
-        message = f"{probed.wording.subject} is being read from Keystone: {korc.latest_message(probe)}"
+        message = f"{probed.wording.subject} is being read from Keystone. {korc.quoted(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)
     else:
         problem = _difference(probe, domain, consent)

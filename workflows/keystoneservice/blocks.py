@@ -36,7 +36,7 @@ class BlockCondition:
         former  names those children in the message
         status  the block's status meanwhile
         """
-        left = "; ".join(sweep.left) or "the operator to read the order's objects"
+        left = ". Also waiting for ".join(sweep.left) or "the operator to read the order's objects"
         message = f"The order previously declared {former}, which must be removed first. Waiting for {left}"
         return replace(self._wait(message, sweep), fields={self.field: status})
 

@@ -165,7 +165,7 @@ def _status(order: UserOrder, live: Child | None, seen: Seen) -> KeystoneUserSta
 def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
     message = (
         f"Keystone keeps rejecting the new password (generation {passwords.generation_of(user)}). The current password"
-        f" (generation {status.password_generation}) stays valid meanwhile. K-ORC: {korc.latest_message(user)}"
+        f" (generation {status.password_generation}) stays valid meanwhile. {korc.quoted(user)}"
     )
     return Decision(verdict=not_ready(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
 

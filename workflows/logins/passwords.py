@@ -145,8 +145,8 @@ def decide_applied(order: OrderRef, children: Manifests, number: int, user: Chil
     """Returns a state that is ready while Keystone has this generation's password, and it has not expired."""
     if user is None or not is_applied(children, user, number):
         name = children.name(f"{STEM}{number}")
-        detail = f": {korc.latest_message(user)}" if user else "."
-        message = f"The password (generation {number}) has not been applied to the user yet (Secret {name}){detail}"
+        detail = f" {korc.quoted(user)}" if user else ""
+        message = f"The password (generation {number}) has not been applied to the user yet (Secret {name}).{detail}"
         return ChildState(phase=Phase.WAITING, message=message, child=user)
 
     expiry = korc.password_expiry(user)

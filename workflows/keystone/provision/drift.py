@@ -140,7 +140,7 @@ def _report_partial_import(probed: Probed, probe: Child, seen: Seen) -> ChildSta
     The fields never come if they do not fit K-ORC's CRD, as with a description of more than 255 characters.
     """
     if korc.age(probe, seen.now) < korc.RESPONSE_TIME or korc.is_retrying(probe):
-        message = f"{probed.wording.subject} is being read from Keystone: {korc.latest_message(probe)}"
+        message = f"{probed.wording.subject} is being read from Keystone. {korc.quoted(probe)}"
         return ChildState(phase=Phase.WAITING, message=message, child=probe)
     message = (
         f"{probed.wording.subject} ({probe.status.id}) cannot be updated because K-ORC cannot report whether it is"

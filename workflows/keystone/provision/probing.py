@@ -102,13 +102,13 @@ BEFORE_CREATION = ProbeWait(
     phase=Phase.PROBING,
     missing="Checking whether {named} already exists.",
     deleting="Waiting for an earlier K-ORC lookup of {named} to be deleted before checking Keystone again.",
-    pending="Still checking whether {named} already exists: {report}",
+    pending="Still checking whether {named} already exists. {report}",
 )
 BEFORE_WRITE = ProbeWait(
     phase=Phase.WAITING,
     missing="Checking whether {named} exists in Keystone.",
-    deleting="Still checking whether {named} exists in Keystone: {report}",
-    pending="Still checking whether {named} exists in Keystone: {report}",
+    deleting="Still checking whether {named} exists in Keystone. {report}",
+    pending="Still checking whether {named} exists in Keystone. {report}",
 )
 
 
@@ -126,7 +126,7 @@ def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | 
         return ChildState(phase=Phase.REFUSED, message=message)
 
     if probe.deleting:
-        message = wait.deleting.format(named=named, report=korc.latest_message(probe))
+        message = wait.deleting.format(named=named, report=korc.quoted(probe))
         writes = switch_login(probe, probed.probe["spec"]["cloudCredentialsRef"])
         return ChildState(phase=wait.phase, message=message, child=probe, writes=writes)
 
@@ -136,7 +136,7 @@ def wait_for_probe(probed: Probed, seen: Seen, wait: ProbeWait) -> ChildState | 
         return ChildState(phase=wait.phase, message=message, writes=(probed.probe_deletion,))
 
     if korc.read_probe(probe) is korc.Probe.PENDING:
-        message = wait.pending.format(named=named, report=korc.latest_message(probe))
+        message = wait.pending.format(named=named, report=korc.quoted(probe))
         writes = (probed.probe_deletion,) if has_lost_resource(probe) else ()
         return ChildState(phase=wait.phase, message=message, child=probe, writes=writes)
     return None
@@ -154,8 +154,8 @@ def check_name(probed: Probed, child: Child, seen: Seen, after: datetime | None 
 
     if _is_older(probe, korc.reported_at(child)) or _is_older(probe, after):
         message = (
-            f"The Keystone lookup of {probed.wording.named} is older than the last error of {mention(probed.child)}"
-            " and will be repeated."
+            f"Checking again whether {probed.wording.named} exists in Keystone, because the last check predates"
+            f" the latest error of {mention(probed.child)}."
         )
         return ChildState(phase=Phase.WAITING, message=message, writes=(probed.probe_deletion,))
 
