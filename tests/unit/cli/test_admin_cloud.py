@@ -2,6 +2,8 @@
 
 import asyncio
 import os
+import ssl
+from base64 import b64encode
 
 import pytest
 import yaml
@@ -9,10 +11,10 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from openstack.config import loader
 
-from deploy.local.authority import authority
+from deploy.local.authority import authority, issue
 from worker.cli.errors import NotDone
 from worker.cli.keystone import authority as bundles
-from worker.cli.keystone import config, login
+from worker.cli.keystone import config, login, stored
 
 pytestmark = pytest.mark.filterwarnings("ignore:Support for InfluxDB")
 AUTH = {"auth_url": "https://keystone.example.org/v3", "username": "root", "password": "s3cret", "project_name": "ops"}
@@ -152,3 +154,15 @@ async def test_refused_login_names_its_cause(file, monkeypatch, user, answer, en
         with pytest.raises(login.Refused) as refused:
             await asyncio.to_thread(login.connect, config.load("mine"))
     assert refused.value.message.endswith(ending)
+
+
+async def test_os_cacert_is_not_suggested_for_a_credential_from_a_secret(file, tmp_path):
+    pair = issue(authority(tmp_path, "private"), tmp_path, "keystone", hosts=("127.0.0.1",))
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    tls.load_cert_chain(pair.certificate, pair.key)
+    async with await asyncio.get_running_loop().create_server(asyncio.Protocol, "127.0.0.1", 0, ssl=tls) as server:
+        file.write_text(one({"auth_url": f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/v3"}))
+        with stored.cloud_in({"clouds.yaml": b64encode(file.read_bytes())}, "mine") as from_secret:
+            for cloud, advice in ((config.load("mine"), "set OS_CACERT"), (from_secret, "the Secret's cacert")):
+                with pytest.raises(NotDone, match=f"is not trusted .*: {advice}"):
+                    await asyncio.to_thread(login.connect, cloud)

@@ -43,6 +43,7 @@ class AdminCloud:
     assumed   which of `interface`, `cacert`, `user_domain_id` and `project_domain_id` the cloud does not name
 
     `overridden` has the OS_* variables that replace a part of the login in clouds.yaml.
+    `from_secret` means that the settings were read from a Secret, so the OS_* variables have no effect.
     """
 
     auth_url: str
@@ -53,6 +54,7 @@ class AdminCloud:
     source: str = ""
     assumed: frozenset[str] = frozenset()
     overridden: tuple[str, ...] = ()
+    from_secret: bool = False
 
     @property
     def has_password(self) -> bool:

@@ -22,6 +22,7 @@ _SECONDS = 20
 _NO_CAUSE = "The request you have made requires authentication."
 _LONGEST_MESSAGE = 300
 _NAME_CA = "set OS_CACERT to its CA file, because certificates are verified even with verify: false"
+_STORED_CA = "the Secret's cacert, which comes from the ControlPlane, must be valid for this address"
 
 RESTRICTED = (
     "the admin application credential is restricted, so it cannot revoke the application credentials of a user who"
@@ -152,13 +153,8 @@ def is_restricted(token: AccessInfoV3) -> bool:
         return False
 
 
-def connect(
-    cloud: AdminCloud, seconds: float = _SECONDS, *, if_untrusted: str = _NAME_CA
-) -> tuple[Session, AccessInfoV3]:
-    """Logs in, or raises NotDone. The certificate is verified even with `verify: false`, as K-ORC will verify it.
-
-    if_untrusted  the remedy for a certificate that fails
-    """
+def connect(cloud: AdminCloud, seconds: float = _SECONDS) -> tuple[Session, AccessInfoV3]:
+    """Logs in, or raises NotDone. The certificate is verified even with `verify: false`, as K-ORC will verify it."""
     plugin = _plugin(cloud)
     url = cloud.auth_url
     session = Session(plugin, verify=cloud.ca_file or True, timeout=seconds)
@@ -168,7 +164,8 @@ def connect(
     except exceptions.SSLError as error:
         if any(code in _cause(error) for code in ("WRONG_VERSION_NUMBER", "record layer failure")):
             raise NotDone(f"{url} did not respond with TLS: check the URL's scheme and port") from None
-        raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {if_untrusted}") from None
+        advice = _STORED_CA if cloud.from_secret else _NAME_CA
+        raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {advice}") from None
     except exceptions.ConnectionError as error:
         raise Unanswered(f"Keystone at {url} is unreachable: {_cause(error)}") from None
     except exceptions.MissingAuthMethods:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from base64 import b64decode
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
+from dataclasses import replace
 from tempfile import NamedTemporaryFile
 
 import yaml
@@ -44,7 +45,8 @@ def cloud_in(encoded: Mapping[str, str], cloud_name: str) -> Iterator[AdminCloud
     with NamedTemporaryFile(suffix=".crt") as authority:
         authority.write(data.get(CACERT, b""))
         authority.flush()
-        yield config.of_entry(_entry(data, cloud_name), authority.name if data.get(CACERT) else "")
+        cloud = config.of_entry(_entry(data, cloud_name), authority.name if data.get(CACERT) else "")
+        yield replace(cloud, from_secret=True)
 
 
 def _entry(data: dict[str, bytes], cloud_name: str) -> dict[str, object]:

@@ -14,7 +14,6 @@ from worker.cli.keystone import login, stored
 
 _REQUEST_SECONDS = 10
 _RETRY_SECONDS = 1
-_NAME_CA = "the Secret's cacert, which comes from the ControlPlane, must be valid for this address"
 _OTHER_ADDRESS = "If that address works only inside the cluster, specify a different one with --auth-url."
 
 
@@ -35,7 +34,7 @@ class TeamLogin:
         with stored.cloud_in(self.data, self.cloud_name) as delivered:
             cloud = replace(delivered, auth_url=self.auth_url or delivered.auth_url)
             try:
-                _, token = await asyncio.to_thread(login.connect, cloud, _REQUEST_SECONDS, if_untrusted=_NAME_CA)
+                _, token = await asyncio.to_thread(login.connect, cloud, _REQUEST_SECONDS)
             except login.Unanswered as error:
                 raise NotDone(error.message, more=[] if self.auth_url else [_OTHER_ADDRESS]) from None
         return token
