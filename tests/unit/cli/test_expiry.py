@@ -119,7 +119,7 @@ async def test_pause_warns_if_a_credential_can_expire(
     kind: str, raw: Object, warning: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     ref = OrderRef(kind=kind, cluster="", namespace="team-a", name="app")
-    reach = cast(Any, SimpleNamespace(registry=with_planes(())))
+    reach = cast(Any, SimpleNamespace(registry=with_planes(()), cluster_options=(None, "west 2")))
     monkeypatch.setattr(pause.Subject, "read", AsyncMock(return_value=pause.Subject(reach, FakeApiServer(), ref, raw)))
     monkeypatch.setattr(pause.Subject, "annotate", AsyncMock(return_value=True))
     assert await pause.pause(reach, ref=ref, output="text") == 0
@@ -127,6 +127,7 @@ async def test_pause_warns_if_a_credential_can_expire(
     assert printed.out == f"{ref.workflow_id}: paused\n"
     assert warning in printed.err
     assert bool(printed.err) == bool(warning)
+    assert (f"`c5c3-orders unpause {ref.workflow_id} '--context=west 2'`" in printed.err) == bool(warning)
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ request. `workflows.api.requests` explains why a request may be written again.
 from __future__ import annotations
 
 import asyncio
+import shlex
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
@@ -14,7 +15,7 @@ from typing import Self
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import lookup, orders
+from worker.cli import kubeconfig, lookup, orders
 from worker.cli.errors import NotDone, complain
 from worker.cli.orders import Order
 from worker.cli.reach import Reach, forbidden
@@ -39,6 +40,7 @@ class Subject:
         self.kind = reach.registry[ref.kind]
         self.raw = raw
         self.gone = False
+        self._reach = reach
         self._cluster = cluster
         self._handled_before = self.status.get(LAST_RESYNC)
 
@@ -129,6 +131,11 @@ class Subject:
             return LAST_RESYNC not in status["properties"] and not status.get("x-kubernetes-preserve-unknown-fields")
         return False
 
+    def suggest(self, verb: str) -> str:
+        """Returns a command for this order. It repeats --context, because another cluster may have the same order."""
+        options = kubeconfig.options(*self._reach.cluster_options)
+        return shlex.join(("c5c3-orders", verb, self.ref.workflow_id, *options))
+
     def keeps_changing(self) -> NotDone:
         return NotDone(f"{self.ref.workflow_id} keeps changing and could not be annotated; try again")
 
@@ -139,7 +146,7 @@ class Subject:
         if not self.order.ready:
             return f"{fact}. It reports {self.order.cause}"
         return (
-            f"{fact}. Either a step keeps failing, which `c5c3-orders explain {name}` will show within a few minutes,"
+            f"{fact}. Either a step keeps failing, which `{self.suggest('explain')}` will show within a few minutes,"
             " or no worker is running, which the platform team can check with `c5c3-orders doctor`"
         )
 

@@ -58,7 +58,7 @@ async def _set_paused(subject: Subject, *, paused: bool) -> PauseResult:
 
 
 def _warn_of_expiry(subject: Subject) -> None:
-    unpause_command = f"`c5c3-orders unpause {subject.ref.workflow_id}`"
+    unpause_command = f"`{subject.suggest('unpause')}`"
     if subject.kind.resource == CONTROL_PLANE:
         complain(
             "warning: the orders of a paused ControlPlane are not rotated, so their credentials can expire."
