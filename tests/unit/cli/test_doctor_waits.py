@@ -49,6 +49,13 @@ def test_doctor_warns_about_orders_that_wait_for_keystone_or_a_rotation(state, w
     assert warnings(**state) == (f"{warning} KeystoneUser:team-a/analyst" if warning else "")
 
 
+def test_existing_project_that_is_not_allowed_is_reported_as_frozen():
+    condition = {"type": "ProjectReady", "status": "False", "reason": "ProjectNotAllowed"}
+    raw = {"metadata": {"name": "old", "namespace": "shop"}, "spec": {}, "status": {"conditions": [condition]}}
+    order = order_of(REGISTRY.resources["KeystoneProject"], "management", raw)
+    assert [check.text for check in waits.checks([order], REGISTRY)] == [f"{FROZEN} KeystoneProject:shop/old"]
+
+
 def test_failed_step_is_reported_with_its_own_cause_and_not_blamed_on_keystone():
     warning = warnings(message=REFUSED, reason="UserError")
     assert warning.startswith("these orders are failing")

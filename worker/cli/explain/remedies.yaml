@@ -164,6 +164,7 @@
             Check that the project belongs to this team, and run the command in the message. The team can then use every
             role and group in its namespace assignment on that project.
           in_message: true
+          frozen: true
         WaitingForProject:
           meaning: K-ORC is creating or updating the project.
           who: platform
