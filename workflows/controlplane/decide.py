@@ -146,9 +146,9 @@ def _check_domain(probing: Probing, seen: Seen) -> Verdict | None:
     if not former or keystone_name_key(former) == keystone_name_key(plane.admin_domain):
         return None
     message = (
-        f"The ControlPlane's domain is {former!r}, but spec.korc.adminCredential.domainName is {plane.admin_domain!r}."
-        " Revert that field, or delete the ControlPlane's orders and then"
-        f" {mention(manifests.domain(probing.children))}."
+        f"The ControlPlane was set up with domain {former!r}, but spec.korc.adminCredential.domainName is now"
+        f" {plane.admin_domain!r}. Revert that field. To switch domains instead, delete the ControlPlane's orders,"
+        f" and then delete {mention(manifests.domain(probing.children))}."
     )
     return not_ready(_TYPE, reasons.DOMAIN_MISMATCH, message, REFRESH_SECONDS)
 

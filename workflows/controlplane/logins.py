@@ -94,8 +94,8 @@ def check_source(plane: ControlPlane, source: LoginSource, bundle: str) -> Verdi
         if fault := _disagreement(plane, source.text):
             secret = f"Secret {plane.namespace}/{korcs_name}"
             return _login_error(
-                f"{secret} lacks the ControlPlane's labels, so it is treated as an admin credential that you manage."
-                f" Its {fault}."
+                f"{secret} lacks the ControlPlane's labels, so the operator treats it as manually managed and does not"
+                f" update it. Its {fault}."
             )
     elif not source.text.rstrip("\r\n"):
         return _login_missing(
@@ -255,7 +255,10 @@ def _disagreement(plane: ControlPlane, document: str) -> str:
         return f"region_name is {region!r}, but tenants would receive spec.region, {plane.region!r}"
     user = _text(auth.get("username"))
     if user and keystone_name_key(user) != keystone_name_key(plane.admin_user):
-        return f"username is {user!r}. Set spec.korc.adminCredential.userName to that name, so that no order can use it"
+        return (
+            f"username is {user!r}. Set spec.korc.adminCredential.userName to that name, so that no order can take"
+            " over the admin user"
+        )
     return ""
 
 

@@ -83,8 +83,8 @@ def reference_running(condition: str, lease: Body | None, now: datetime) -> Verd
         return None
     message = (
         f"CobaltCore is running (it is renewing the Lease {lease['metadata']['namespace']}/{REFERENCE_LEASE}) and"
-        " manages all ControlPlanes, so c5c3-orders makes no changes. Scale CobaltCore to zero, or leave the"
-        f" ControlPlanes to it by removing this setting ({settings.SERVE})."
+        " manages all ControlPlanes, so c5c3-orders makes no changes. Scale CobaltCore to zero, or turn off"
+        f" ControlPlane management in c5c3-orders (enabled by {settings.SERVE})."
     )
     return not_ready(condition, reasons.REFERENCE_RUNNING, message)
 

@@ -377,9 +377,9 @@ def _recreate_if_outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping
         if former_id and live.status.id and former_id != live.status.id:
             body = reference_to(child)
             message = (
-                f"{mention(body)} refers to a {live.kind} that no longer exists in Keystone ({field} {former_id})."
-                f" {mention(dependency)} now has ID {live.status.id}, so the {child.kind} will be deleted and"
-                " recreated."
+                f"The {live.kind.kind.lower()} was replaced in Keystone, so {mention(dependency)} now has ID"
+                f" {live.status.id}. {mention(body)} still uses the old ID ({field} {former_id}), and will be"
+                " recreated automatically."
             )
             return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, body),), child=child)
     return None

@@ -68,8 +68,8 @@ def _fate(spec: KeystoneProjectSpec, live: Child) -> str:
         return "The project is kept when this order is deleted."
     if spec.keeps_project:
         return (
-            "Deleting this order leaves the project in Keystone, although its K-ORC object is not marked as retained"
-            " yet."
+            "Deleting this order leaves the project in Keystone. However, its K-ORC Project is not marked as retained"
+            " yet, so deleting that object directly could still delete the project."
         )
     return "Deleting this order deletes the project, unless another order is using the project at that time."
 
@@ -113,8 +113,9 @@ def _reserved_verdict(plane: ControlPlane, name: str, *, would_be_deleted: bool)
     remedy = "delete this order and create one with another projectName."
     if would_be_deleted:  # the project has become the plane's admin project since
         remedy = (
-            "this order created the project, and deleting the order would delete it. First set deletionPolicy: Retain,"
-            " or change projectName in the ControlPlane's spec.korc.adminCredential."
+            "this order created the project, and deleting the order would delete it. Either set deletionPolicy: Retain"
+            " before you delete the order, or give the ControlPlane another admin project by changing"
+            " projectName in the ControlPlane's spec.korc.adminCredential."
         )
     message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
     return not_ready(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS)

@@ -151,7 +151,10 @@ def _as_imported(live: Child, of_domain: probing.Probed, consent: AllowedProject
         reason = findings.CHANGED
         has_its_name = _is_same(str(live.status.resource.get("name")), consent.name)
         remedy = projects.ACCEPT_DOMAIN_RENAME if has_its_name else projects.ACCEPT_RENAME
-        message = f"{difference} The order resumes once that change is reverted. {remedy}"
+        message = (
+            f"{difference} If the project or its domain was renamed, the order resumes once the old name is restored."
+            f" {remedy}"
+        )
     elif live.status.resource.get("enabled") is not True:
         reason = findings.DISABLED
         message = (

@@ -120,7 +120,7 @@ def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
 def pending(generations: Generations, removing: Removing) -> str:
     """Describes an unfinished removal, delivery or rotation. Empty if there is none."""
     if removing.left:
-        return f"The order is waiting for {removing.left[0]}."
+        return f"The order is waiting for {removing.left[0].removesuffix('.')}."
     if generations.previous and not generations.in_grace:
         return (
             f"The previous credential (generation {generations.previous}) is kept, because the delivered Secret still"

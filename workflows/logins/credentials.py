@@ -213,7 +213,11 @@ def _decide_successor(generations: Generations, number: int, login_state: ChildS
     being_revoked = [revocation.name for revocation in revocations(series.children.marks, seen)]
     if credential["metadata"]["name"] in being_revoked:  # that revocation would delete the new credential too
         return ChildState(
-            phase=Phase.WAITING, message=f"Credential generation {number} will be recreated once it has been revoked."
+            phase=Phase.WAITING,
+            message=(
+                f"An earlier credential with generation {number} is still being revoked. The new one will be created"
+                " afterward."
+            ),
         )
 
     if not generations.has_secret(number):
@@ -272,8 +276,8 @@ def _reported_state(generations: Generations, number: int, login_state: ChildSta
         return state
     if failed(child):
         message = (
-            f"Credential generation {number} has failed, and can only be replaced by rotating to a higher generation."
-            f" {state.message}"
+            f"Credential generation {number} has failed, and will not be retried. Fix the cause, and then rotate to a"
+            f" higher generation. {state.message}"
         )
         return replace(state, message=message)
     if not login_state.ready:

@@ -93,8 +93,8 @@ def describe_foreign_child(kind: Kind, namespace: str, name: str, *, is_import: 
         otherwise = "Otherwise, use a different name for the order, or delete the object if it is not needed."
     else:
         otherwise = (
-            "Otherwise, use a different name for the order. Deleting the object can make its controller delete the"
-            " resource that it manages, including the data."
+            f"Otherwise, use a different name for the order. Do not delete the {kind} to free its name, because that"
+            " can also delete what it manages, including the data."
         )
     return (
         f"The order is refusing to adopt pre-existing {kind} {namespace}/{name}: it was not created by this order, so"

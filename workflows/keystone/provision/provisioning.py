@@ -241,7 +241,10 @@ def _next_attempt(probed: Probed, child: Child, seen: Seen) -> ChildState | None
 
     if not child.status.id and korc.idle(child) and korc.terminal_error(child) is None:
         # The id was removed from the status, and an idle K-ORC would not search for it.
-        message = f"{mention(probed.child)} has lost the ID of its resource. K-ORC will search for the resource again."
+        message = (
+            f"{mention(probed.child)} has no Keystone ID in its status. K-ORC will search for the resource in"
+            " Keystone again."
+        )
         return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
     return None
 

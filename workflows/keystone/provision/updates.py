@@ -111,7 +111,7 @@ def _check_exists(probed: Probed, child: Child, seen: Seen) -> ChildState | None
         return None
     message = (
         f"{probed.wording.subject} ({child.status.id}) no longer exists in Keystone, or a gateway in front of Keystone"
-        f" returned 404. {mention(probed.child)} is left unchanged because K-ORC could adopt another resource. If the"
-        f" resource was deleted: {probed.wording.recreate}"
+        f" returned 404. {mention(probed.child)} is left unchanged, because an update could make K-ORC adopt a"
+        f" different resource with the same name. If the resource was deleted: {probed.wording.recreate}"
     )
     return drift.with_probe_refresh(probed, seen, ChildState(phase=Phase.FAILED, message=message))

@@ -84,9 +84,11 @@ class Revocable(NamedTuple):
 
 
 PROBED = {
-    KORC_ROLE_ASSIGNMENT: Revocable(KORC_ROLE, "roleID", "the role stays granted until Keystone responds"),
+    KORC_ROLE_ASSIGNMENT: Revocable(
+        KORC_ROLE, "roleID", "revoking requires Keystone, so the role stays granted until Keystone responds"
+    ),
     KORC_APPLICATION_CREDENTIAL: Revocable(
-        KORC_PROJECT, "projectID", "the credential stays valid until Keystone responds"
+        KORC_PROJECT, "projectID", "revoking requires Keystone, so the credential stays valid until Keystone responds"
     ),
 }
 """The kinds of children whose deletion is a revocation."""

@@ -147,8 +147,8 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Deci
         return None
 
     state = _describe_stale(consumer, stale_keys)
-    writer = f"{mention(fetch)}{ready_detail(external)}"
-    message = f"{mention(delivery.consumer(order.ref))} {state}. It is written by {writer}"
+    wait = f"Waiting for the next sync of {mention(fetch)}{ready_detail(external)}"
+    message = f"{mention(delivery.consumer(order.ref))} {state}. {wait}"
     return _wait(message, *_push_again(pushed, external, consumer, seen.now))
 
 
