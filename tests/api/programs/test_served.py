@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.audit import WRITES, Audit
+from tests.support.audit import WRITES, Audit, naming
 from tests.support.programs import Product
 from tests.support.waiting import next_second, reconciled, until
 from tests.support.world import TARGET
@@ -34,6 +34,8 @@ async def test_order_reports_each_stage_of_korcs_progress_and_becomes_ready(prod
 async def test_order_becomes_ready_within_its_budget_of_history_events_and_api_requests(product: Product) -> None:
     world = product.world
     await world.plane()
+    # The watcher looks up the admin's Secret once per ControlPlane. That request is not an order's.
+    await until(lambda: world.audit.asked(world.plane_ns), lambda asked: naming(asked, ["k-orc-clouds-yaml"]))
     for cluster in ("", TARGET):
         home, target = Audit(world.stack), Audit(world.stack, "target")
         async with world.korc.playing():
