@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from activities.clients.kube.cluster import Object
+from deploy.local import kube
+from deploy.local.api import Api
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import DOMAIN, SOMEBODY
 from tests.support.stories import left_out
@@ -43,6 +45,10 @@ class Sharing(KeystoneStory):
     def __init__(self, korc: str, real: World | None = None) -> None:
         super().__init__(korc, real)
         self.second = replace(self.world, plane_ns="openstack-two", order_ns="team-b")
+        if real is not None:
+            admin = Api(kube.kubeconfig(real.stack, "management"))
+            for name in (self.second.plane_ns, self.second.order_ns):
+                admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}, "tests")
         self.second.keystone = self.second.korc.keystone = self.keystone
         self.second.korc.version = korc
         self.second.korc.paced = True
