@@ -36,7 +36,7 @@ async def examined(world: World) -> list[Check]:
 async def test_assign_edits_the_first_entry_of_a_namespace_and_keeps_unknown_plane_fields(world: World) -> None:
     first = {"namespace": "books", "allowedRoles": ["member"], "later": {"field": 1}}
     before = await world.plane(namespaceAssignments=[ON_TARGET, first, {"namespace": "books"}], unknown={"a": "b"})
-    (duplicates,) = [check for check in await examined(world) if "several entries for books," in check.text]
+    (duplicates,) = [check for check in await examined(world) if "several entries for books;" in check.text]
     assert duplicates.remedy.endswith(f"plane assign {world.plane_ns}/cp books")
 
     words = "books=reader maps@edge-9 --allow-services books -o json"
