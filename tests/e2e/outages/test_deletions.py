@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import time
 from functools import partial
 
 import pytest
@@ -242,9 +243,11 @@ async def test_namespace_on_a_target_cluster_terminates_with_a_temporary_binding
     async with installed(real_stack, helm, tmp_path), working_throughout(other_tenant):
         orders = Tenant(real_stack, unique("edge"), ASSIGNED, "target").orders
         credentials = await credentials_when_ready(orders)
+        began = time.time()
         await target.run(f"kubectl delete namespace {ASSIGNED} --wait=false")
         await until(lambda: target.run(f"kubectl -n {ASSIGNED} get rolebindings -o name"), lambda names: not names)
         await until(orders[0].live, lambda live: "deletionTimestamp" in live["metadata"])
         assert await accepted(credentials)
         await target.run(bind.replace("books", ASSIGNED), seconds=900)
+        real_stack.provoke(began, time.time())  # the operator's RoleBinding is deleted with the namespace
         await check_removal(real_stack, orders, credentials)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from functools import partial
 
 import pytest
@@ -30,9 +31,11 @@ async def restore(ground, snapshot):
     """Returns once the snapshot is in effect, which OpenBao does after its response."""
     marker = "database/mariadb/roles/newer-than-the-snapshot"
     await asyncio.to_thread(ground.bao.write_data, marker, data={"db_name": ground.tenant.name})
+    began = time.time()
     await asyncio.to_thread(ground.bao.sys.restore_raft_snapshot, snapshot)
     await until(partial(asyncio.to_thread, ground.bao.read, marker), lambda role: role is None)
     await openbao.unseal(ground.stage.stack)
+    ground.stage.provoke(began, time.time() + 3)  # the snapshot lacks the tokens of running activities
 
 
 async def refreshed(shell, order):
