@@ -139,7 +139,9 @@ async def test_unlisted_namespace_freezes_its_orders_until_it_is_listed_again(
     await asyncio.gather(frozen.is_ready(), leaves.is_ready())
     await frozen.resync()  # both have one type, and its first status may precede the other's service
     ready = await frozen.is_ready()
-    before, delivered = await frozen.objects(), await frozen.consumer()
+    # K-ORC removes the resync's probes a moment after the resync has returned.
+    before = await until(frozen.objects, lambda found: not any(name.endswith("-probe") for name in found))
+    delivered = await frozen.consumer()
 
     await listed()
     await late.place()
