@@ -42,11 +42,16 @@ async def is_revoking(order):
     )
 
 
+def database_of(workload):
+    (database,) = [bundle.first for bundle in workload.used if bundle.sort == "database"]
+    return database
+
+
 async def dump_during_rotations(stage, workload, folder):
     """The dump has steps that wait for a controller, with the order's status of that moment as their input."""
     async with stage.without("korc", "topology-operator", "external-secrets"):
         await workload.rotate_and_delete()
-        (database,) = [bundle.first for bundle in workload.used if bundle.sort == "database"]
+        database = database_of(workload)
         await workload.shell.run(f"! c5c3-orders rotate --now --timeout 1s {database.workflow_id}")
         await until(partial(is_revoking, database), bool, pause=0.05)
         await dump(stage, folder)
@@ -61,6 +66,7 @@ async def test_orders_survive_an_older_dump(real_stack, workload, report, tmp_pa
     await workload.settles()
     for _ in range(2):
         await workload.rotate_now()
+    await database_of(workload).settles()
     before = await secrets()
 
     async with real_stack.without(*WORKERS, *WATCHERS):
