@@ -163,7 +163,7 @@ def options_of(section, variables):
 
 
 def test_heat_with_a_password_is_a_trustee_without_a_project():
-    words = f"{HEAT} --credential-type password"
+    words = f"{HEAT} --credential-type password --database --vhost"
     objects, warnings = printed(words)
     assert (objects["KeystoneService/heat"]["spec"]["account"]["credentialType"], warnings) == ("Password", "")
     variables, _ = printed_pod(words)

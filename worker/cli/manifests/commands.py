@@ -298,11 +298,8 @@ def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: 
     from worker.cli.manifests import pod, printing, service
 
     described = service.Service(**given)
-    if pod.lacks_password(described):
-        complain(
-            f"warning: a service of type {described.service_type} uses trusts, which do not work with application"
-            " credentials. Add --credential-type Password, or its stacks will never scale"
-        )
+    for warning in pod.warnings(described):
+        complain(f"warning: {warning}")
     if env:
         text = printing.as_yaml([pod.spec(described)])
     else:

@@ -6,12 +6,10 @@ files. Only the certificates of CAs have to be files, so the Secrets are mounted
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
-
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests.service import Service, orders
 from workflows.api.secret import secret_name
+from workflows.mariadbdatabase.users import can_be_granted
 
 # The format Env delivers each of these options of keystoneauth as `OS_<OPTION>`.
 _KEYSTONE = ("AUTH_TYPE", "AUTH_URL")
@@ -21,43 +19,32 @@ _PROJECT = ("PROJECT_NAME", "PROJECT_DOMAIN_NAME")
 _ENDPOINT = ("INTERFACE", "REGION_NAME")
 
 
-@dataclass(frozen=True)
-class _Needs:
-    """How the settings of one type of service differ from the usual ones.
-
-    database  the section with the option `connection`
-    values    further variables
-    trustee   the section for its login as a trustee, if it uses trusts
-    ca_files  further variables that name Keystone's CA
-    """
-
-    database: str = "OS_DATABASE"
-    values: Mapping[str, str] = field(default_factory=dict)
-    trustee: str = ""
-    ca_files: tuple[str, ...] = ()
-
-
-_NEEDS = {
-    "placement": _Needs(database="OS_PLACEMENT_DATABASE"),
-    # Glance's default pipeline validates no token, and its policy then refuses every request.
-    "image": _Needs(values={"OS_PASTE_DEPLOY__FLAVOR": "keystone"}),
-    "orchestration": _Needs(trustee="OS_TRUSTEE", ca_files=("OS_CLIENTS_KEYSTONE__CA_FILE",)),
-}
-
-
-def _needs(service: Service) -> _Needs:
-    return _NEEDS.get(service.service_type, _Needs())
-
-
-def lacks_password(service: Service) -> bool:
-    """True if the service uses trusts with an application credential, which Keystone refuses."""
-    return bool(_needs(service).trustee) and not service.has_password
+def warnings(service: Service) -> list[str]:
+    """Returns the reasons why the service would not work as described, without the prefix `warning:`."""
+    settings, subject = service.settings, f"a service of type {service.service_type}"
+    found = []
+    if settings.trustee and not service.has_password:
+        found.append(
+            f"{subject} uses trusts, which do not work with application credentials. Add --credential-type Password,"
+            " or its stacks will never scale"
+        )
+    if settings.needs_database and not service.has_database:
+        found.append(f"{subject} needs a database. Add --database, unless you configure one yourself")
+    if settings.needs_vhost and not service.has_vhost:
+        found.append(f"{subject} needs RabbitMQ. Add --vhost, unless you configure messaging yourself")
+    # If a schema's name fits, so do the names of its order and its volume.
+    for schema in (order.replace("-", "_") for order in service.database_orders):
+        if not can_be_granted(schema):
+            found.append(
+                f"the schema name {schema} is too long, because MariaDB allows 64 characters and each _ counts twice."
+                " Use a shorter service name"
+            )
+    return found
 
 
 def spec(service: Service) -> Object:
     env = _keystone(service) + _for_its_type(service)
-    if service.has_database:
-        env.append(_database(service))
+    env += [_delivered(variable, order, "url") for order, variable in service.database_orders.items()]
     if service.has_vhost:
         env += _messaging(service)
 
@@ -71,12 +58,10 @@ def spec(service: Service) -> Object:
 
 def _keystone(service: Service) -> list[Object]:
     section = "OS_KEYSTONE_AUTHTOKEN"
-    credential = (*_PASSWORD, *_PROJECT) if service.has_password else _APPLICATION_CREDENTIAL
     return [
-        *_login(service, section, *_KEYSTONE, *credential, *_ENDPOINT),
+        *_account(service, section),
         _delivered(f"{section}__WWW_AUTHENTICATE_URI", service.name, "OS_AUTH_URL"),
-        # The Secret has this key only if Keystone has a private CA.
-        _delivered(f"{section}__CAFILE", service.name, "OS_CACERT", optional=True),
+        _ca_file(service, f"{section}__CAFILE"),
         # Without its type, the service refuses every credential that has access rules.
         {"name": f"{section}__SERVICE_TYPE", "value": service.service_type},
         # A service token lifts access rules. Before keystonemiddleware 13, any token counts as one by default.
@@ -85,21 +70,29 @@ def _keystone(service: Service) -> list[Object]:
 
 
 def _for_its_type(service: Service) -> list[Object]:
-    needs = _needs(service)
-    env: list[Object] = [{"name": name, "value": value} for name, value in needs.values.items()]
-    env += [_delivered(name, service.name, "OS_CACERT", optional=True) for name in needs.ca_files]
-    if needs.trustee and service.has_password:
+    settings = service.settings
+    env: list[Object] = [{"name": name, "value": value} for name, value in settings.values.items()]
+    env += [_ca_file(service, variable) for variable in settings.ca_files]
+    for section in settings.clients:
+        env += [*_account(service, section), _ca_file(service, f"{section}__CAFILE")]
+    if settings.trustee and service.has_password:
         # The trust is the login's scope, so this section must name no project.
-        env += _login(service, needs.trustee, *_KEYSTONE, *_PASSWORD)
+        env += _login(service, settings.trustee, *_KEYSTONE, *_PASSWORD)
     return env
+
+
+def _account(service: Service, section: str) -> list[Object]:
+    credential = (*_PASSWORD, *_PROJECT) if service.has_password else _APPLICATION_CREDENTIAL
+    return _login(service, section, *_KEYSTONE, *credential, *_ENDPOINT)
 
 
 def _login(service: Service, section: str, *options: str) -> list[Object]:
     return [_delivered(f"{section}__{option}", service.name, f"OS_{option}") for option in options]
 
 
-def _database(service: Service) -> Object:
-    return _delivered(f"{_needs(service).database}__CONNECTION", service.database_order, "url")
+def _ca_file(service: Service, variable: str) -> Object:
+    # The Secret has this key only if Keystone has a private CA.
+    return _delivered(variable, service.name, "OS_CACERT", optional=True)
 
 
 def _messaging(service: Service) -> list[Object]:

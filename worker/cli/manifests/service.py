@@ -7,6 +7,7 @@ from pathlib import PurePosixPath
 
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests import printing
+from worker.cli.manifests.service_types import Settings, settings_for
 from workflows.api import kinds
 from workflows.api.secret import ENV, URL
 
@@ -36,8 +37,15 @@ class Service:
         return self.credential_type == "Password"
 
     @property
-    def database_order(self) -> str:
-        return f"{self.name}-db"
+    def settings(self) -> Settings:
+        return settings_for(self.service_type)
+
+    @property
+    def database_orders(self) -> dict[str, str]:
+        """Maps the name of each database order to the variable for its URL."""
+        if not self.has_database:
+            return {}
+        return {f"{self.name}-{suffix}": variable for suffix, variable in self.settings.databases.items()}
 
     @property
     def vhost_order(self) -> str:
@@ -46,8 +54,7 @@ class Service:
 
 def orders(service: Service) -> list[Object]:
     printed = [_registration(service)]
-    if service.has_database:
-        printed.append(_database(service))
+    printed += [_database(service, name) for name in service.database_orders]
     if service.has_vhost:
         printed.append(_vhost(service))
     return printed
@@ -67,8 +74,7 @@ def _registration(service: Service) -> Object:
     return printing.order(kinds.KEYSTONE_SERVICE, service.namespace, service.name, service.plane, spec)
 
 
-def _database(service: Service) -> Object:
-    name = service.database_order
+def _database(service: Service, name: str) -> Object:
     secret = {"formats": [URL], "caFile": str(service.mount_path / name / "ca.crt")}
     spec = {"deletionPolicy": "Retain", "secret": secret}
     return printing.order(kinds.MARIADB_DATABASE, service.namespace, name, service.infrastructure_plane, spec)

@@ -1,0 +1,103 @@
+"""What each type of OpenStack service needs besides the settings that all of them share."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from os_service_types import ServiceTypes
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settings:
+    """The settings of one type of service. A section is written as the prefix of its variables.
+
+    port            the conventional port of its API
+    migrate         the lines of an idempotent `sh -e` script that creates or upgrades its schemas
+    before_start    the lines of a script that runs before each pod starts, possibly in several pods at once
+    databases       the variable for each database's URL, by the suffix of the order's name
+    needs_database  it cannot run without a database
+    needs_vhost     it cannot run without RabbitMQ
+    values          further variables
+    clients         the sections with which it calls other services, using its own account
+    trustee         the section for its credential as a trustee, if it uses trusts
+    ca_files        further variables that name Keystone's CA
+    """
+
+    port: int | None = None
+    migrate: tuple[str, ...] = ()
+    before_start: tuple[str, ...] = ()
+    databases: Mapping[str, str] = field(default_factory=lambda: {"db": "OS_DATABASE__CONNECTION"})
+    needs_database: bool = True
+    needs_vhost: bool = False
+    values: Mapping[str, str] = field(default_factory=dict)
+    clients: tuple[str, ...] = ()
+    trustee: str = ""
+    ca_files: tuple[str, ...] = ()
+
+
+# Nova stores the URLs of each cell in its API database. For cell1 they are templates, which each process fills in from
+# its own settings. cell0 has another database user, so its stored URL must be replaced after each rotation.
+_NOVA_MIGRATE = (
+    "nova-manage api_db sync",
+    "nova-manage db sync --local_cell",
+    'OS_DATABASE__CONNECTION="$CELL0_URL" nova-manage db sync --local_cell',
+    "url='{scheme}://{username}:{password}@{hostname}:{port}/{path}?{query}'",
+    # With templates, create_cell does not detect a duplicate.
+    "cells=$(nova-manage cell_v2 list_cells)",
+    'echo "$cells" | grep -q rabbit:// ||'
+    ' nova-manage cell_v2 create_cell --name cell1 --transport-url "$url" --database_connection "$url"',
+    # This comes last, because pods can start once cell0 is mapped, and they cache the list of cells.
+    'nova-manage cell_v2 map_cell0 --database_connection "$CELL0_URL"',
+)
+_NOVA_BEFORE_START = (
+    "nova-manage cell_v2 update_cell --cell_uuid 00000000-0000-0000-0000-000000000000"
+    ' --transport-url none:/// --database_connection "$CELL0_URL"',
+)
+_SEND_SERVICE_TOKEN = {"OS_SERVICE_USER__SEND_SERVICE_USER_TOKEN": "true"}
+
+_SETTINGS = {
+    "placement": Settings(
+        port=8778,
+        migrate=("placement-manage db sync",),
+        databases={"db": "OS_PLACEMENT_DATABASE__CONNECTION"},
+    ),
+    "image": Settings(
+        port=9292,
+        migrate=("glance-manage db sync",),
+        # Glance's default pipeline validates no token, and its policy then denies every request.
+        values={"OS_PASTE_DEPLOY__FLAVOR": "keystone"},
+    ),
+    "key-manager": Settings(port=9311, migrate=("barbican-manage db upgrade",)),
+    "compute": Settings(
+        port=8774,
+        migrate=_NOVA_MIGRATE,
+        before_start=_NOVA_BEFORE_START,
+        databases={"db": "OS_DATABASE__CONNECTION", "api-db": "OS_API_DATABASE__CONNECTION", "cell0-db": "CELL0_URL"},
+        needs_vhost=True,
+        values=_SEND_SERVICE_TOKEN,
+        clients=("OS_SERVICE_USER", "OS_PLACEMENT", "OS_NEUTRON", "OS_CINDER"),
+    ),
+    "block-storage": Settings(
+        port=8776,
+        migrate=("cinder-manage db sync",),
+        needs_vhost=True,
+        values=_SEND_SERVICE_TOKEN,
+        clients=("OS_SERVICE_USER", "OS_NOVA"),
+    ),
+    "network": Settings(
+        port=9696,
+        migrate=("neutron-db-manage upgrade heads",),
+        needs_vhost=True,
+        clients=("OS_NOVA", "OS_PLACEMENT"),
+    ),
+    "orchestration": Settings(
+        port=8004, needs_vhost=True, trustee="OS_TRUSTEE", ca_files=("OS_CLIENTS_KEYSTONE__CA_FILE",)
+    ),
+}
+_UNKNOWN = Settings(needs_database=False)
+
+
+def settings_for(service_type: str) -> Settings:
+    """Returns the settings for an official type, such as `block-storage`, or for an alias, such as `volumev3`."""
+    return _SETTINGS.get(ServiceTypes().get_all_types(service_type)[0], _UNKNOWN)
