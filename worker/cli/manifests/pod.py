@@ -60,6 +60,7 @@ def _keystone(service: Service) -> list[Object]:
     section = "OS_KEYSTONE_AUTHTOKEN"
     return [
         *_account(service, section),
+        *_login(service, section, *_ENDPOINT),
         _delivered(f"{section}__WWW_AUTHENTICATE_URI", service.name, "OS_AUTH_URL"),
         _ca_file(service, f"{section}__CAFILE"),
         # Without its type, the service refuses every credential that has access rules.
@@ -75,6 +76,8 @@ def _for_its_type(service: Service) -> list[Object]:
     env += [_ca_file(service, variable) for variable in settings.ca_files]
     for section in settings.clients:
         env += [*_account(service, section), _ca_file(service, f"{section}__CAFILE")]
+    # The clients keep their default interface, because the Secret's applies only to Keystone.
+    env += [_delivered(variable, service.name, "OS_REGION_NAME") for variable in settings.regions]
     if settings.trustee and service.has_password:
         # The trust is the login's scope, so this section must name no project.
         env += _login(service, settings.trustee, *_KEYSTONE, *_PASSWORD)
@@ -83,7 +86,7 @@ def _for_its_type(service: Service) -> list[Object]:
 
 def _account(service: Service, section: str) -> list[Object]:
     credential = (*_PASSWORD, *_PROJECT) if service.has_password else _APPLICATION_CREDENTIAL
-    return _login(service, section, *_KEYSTONE, *credential, *_ENDPOINT)
+    return _login(service, section, *_KEYSTONE, *credential)
 
 
 def _login(service: Service, section: str, *options: str) -> list[Object]:

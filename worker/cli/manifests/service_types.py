@@ -21,7 +21,8 @@ class Settings:
     values          further variables
     clients         the sections with which it calls other services, using its own account
     trustee         the section for its credential as a trustee, if it uses trusts
-    ca_files        further variables that name Keystone's CA
+    ca_files        further variables that name Keystone's CA, which a client also needs to get a service token
+    regions         the variables that name the region of the services that it calls
     """
 
     port: int | None = None
@@ -34,24 +35,29 @@ class Settings:
     clients: tuple[str, ...] = ()
     trustee: str = ""
     ca_files: tuple[str, ...] = ()
+    regions: tuple[str, ...] = ()
 
 
+# If nova-manage cannot store a URL, it prints the SQL parameters, which include the password.
+_MASKED = """masked() { out=$("$@" 2>&1) || { echo "$out" | sed 's|://[^ ]*|://***|g' >&2; return 1; }; }"""
 # Nova stores the URLs of each cell in its API database. For cell1 they are templates, which each process fills in from
 # its own settings. cell0 has another database user, so its stored URL must be replaced after each rotation.
 _NOVA_MIGRATE = (
+    _MASKED,
     "nova-manage api_db sync",
     "nova-manage db sync --local_cell",
     'OS_DATABASE__CONNECTION="$CELL0_URL" nova-manage db sync --local_cell',
     "url='{scheme}://{username}:{password}@{hostname}:{port}/{path}?{query}'",
-    # With templates, create_cell does not detect a duplicate.
+    # With templates, create_cell does not detect a duplicate. Every cell except cell0 has a RabbitMQ URL.
     "cells=$(nova-manage cell_v2 list_cells)",
-    'echo "$cells" | grep -q rabbit:// ||'
+    'echo "$cells" | grep -q rabbit: ||'
     ' nova-manage cell_v2 create_cell --name cell1 --transport-url "$url" --database_connection "$url"',
     # This comes last, because pods can start once cell0 is mapped, and they cache the list of cells.
-    'nova-manage cell_v2 map_cell0 --database_connection "$CELL0_URL"',
+    'masked nova-manage cell_v2 map_cell0 --database_connection "$CELL0_URL"',
 )
 _NOVA_BEFORE_START = (
-    "nova-manage cell_v2 update_cell --cell_uuid 00000000-0000-0000-0000-000000000000"
+    _MASKED,
+    "masked nova-manage cell_v2 update_cell --cell_uuid 00000000-0000-0000-0000-000000000000"
     ' --transport-url none:/// --database_connection "$CELL0_URL"',
 )
 _SEND_SERVICE_TOKEN = {"OS_SERVICE_USER__SEND_SERVICE_USER_TOKEN": "true"}
@@ -77,19 +83,29 @@ _SETTINGS = {
         needs_vhost=True,
         values=_SEND_SERVICE_TOKEN,
         clients=("OS_SERVICE_USER", "OS_PLACEMENT", "OS_NEUTRON", "OS_CINDER"),
+        ca_files=("OS_GLANCE__CAFILE", "OS_KEYSTONE__CAFILE"),
+        regions=(
+            "OS_PLACEMENT__REGION_NAME",
+            "OS_NEUTRON__REGION_NAME",
+            "OS_GLANCE__REGION_NAME",
+            "OS_CINDER__OS_REGION_NAME",
+        ),
     ),
     "block-storage": Settings(
         port=8776,
         migrate=("cinder-manage db sync",),
         needs_vhost=True,
         values=_SEND_SERVICE_TOKEN,
-        clients=("OS_SERVICE_USER", "OS_NOVA"),
+        clients=("OS_SERVICE_USER", "OS_NOVA", "OS_GLANCE"),
+        ca_files=("OS_DEFAULT__GLANCE_CA_CERTIFICATES_FILE",),
+        regions=("OS_NOVA__REGION_NAME", "OS_GLANCE__REGION_NAME"),
     ),
     "network": Settings(
         port=9696,
         migrate=("neutron-db-manage upgrade heads",),
         needs_vhost=True,
         clients=("OS_NOVA", "OS_PLACEMENT"),
+        regions=("OS_NOVA__REGION_NAME", "OS_PLACEMENT__REGION_NAME"),
     ),
     "orchestration": Settings(
         port=8004, needs_vhost=True, trustee="OS_TRUSTEE", ca_files=("OS_CLIENTS_KEYSTONE__CA_FILE",)
