@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Sequence
 from pathlib import Path, PurePosixPath
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 from click import Argument, Option
 
 from worker.cli import arguments, verbs
 from worker.cli.errors import complain
+
+if TYPE_CHECKING:
+    from activities.clients.kube.cluster import Object
+    from worker.cli.manifests.service import Service
 
 _LONGEST_PROJECT_NAME = 64
 """Keystone's limit, which also holds for the name of a domain."""
@@ -93,6 +98,19 @@ def _mount_path(text: str) -> PurePosixPath:
     if "$" in text:
         raise click.BadParameter("it contains a $, which oslo.config would interpret as a variable.")
     return PurePosixPath(text)
+
+
+def _image(text: str) -> str:
+    if not re.fullmatch(r"[\w\[][\w.:/@+\[\]-]*", text.strip(), re.ASCII) or "://" in text:
+        raise click.BadParameter("use REPOSITORY[:TAG], as in registry.example.com/placement:16.0.0.")
+    return text.strip()
+
+
+def _command(text: str) -> list[str]:
+    try:
+        return shlex.split(text.replace("\\\n", ""))
+    except ValueError as error:
+        raise click.BadParameter(f"it cannot be split into words: {str(error).lower()}.") from None
 
 
 def roles_of(given: Sequence[Sequence[str]]) -> list[str]:
@@ -257,7 +275,11 @@ def _team(
             help="The credential type for the service account. Heat needs a password, which has no grace period after"
             " a rotation. Default: ApplicationCredential.",
         ),
-        Option(["--database", "has_database"], is_flag=True, help="Order the database NAME-db too."),
+        Option(
+            ["--database", "has_database"],
+            is_flag=True,
+            help="Order the database NAME-db too. Nova also gets NAME-api-db and NAME-cell0-db.",
+        ),
         Option(["--vhost", "has_vhost"], is_flag=True, help="Order the RabbitMQ vhost NAME-bus too."),
         Option(
             ["--infrastructure-plane"],
@@ -273,21 +295,52 @@ def _team(
             help="Where the container mounts the Secrets. Default: /etc/credentials.",
         ),
         Option(["--env"], is_flag=True, help="Print the container's env and volumes instead of the orders."),
+        Option(
+            ["--deployment", "as_deployment"],
+            is_flag=True,
+            help="Print a Deployment, a Service and a migration Job instead of the orders.",
+        ),
+        Option(["--image"], type=_image, metavar="IMAGE", help="The service's image. Required with --deployment."),
+        Option(
+            ["--command"],
+            type=_command,
+            metavar="COMMAND",
+            help="The command that starts the API server. Default: the image's entrypoint.",
+        ),
+        Option(
+            ["--port"],
+            type=click.IntRange(1, 65535),
+            metavar="PORT",
+            help="The port on which the container serves HTTP. Default: the port in --url if that names the Service,"
+            " or else the usual port for --type.",
+        ),
+        Option(["--replicas"], type=click.IntRange(0), metavar="NUMBER", help="The number of pods. Default: 2."),
         *verbs.CLUSTER,
     ],
 )
-def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: str | None, **given: Any) -> None:
-    """Print the orders or the container environment for an OpenStack service.
+def _service(
+    env: bool, as_deployment: bool, with_namespace: bool, kubeconfig: Path | None, context: str | None, **given: Any
+) -> None:
+    """Print the orders or the Deployment for an OpenStack service.
 
     The service gets an entry in the catalog, and an account with the role `service`. Its database and vhost are
     retained when their orders are deleted. Nothing is applied.
 
-    Run the same command again with --env, and paste the output into your pod's spec.
+    Run the same command again with --deployment and --image, for a Deployment that Reloader restarts after each
+    rotation. For a pod of your own, use --env.
 
     \b
     c5c3-orders new service placement --type placement --database \\
-      --url https://placement.example.com --plane my-cloud/mine
+      --url https://placement.example.com --plane my-cloud/mine \\
+      --infrastructure-plane dbs/dbs
     """
+    server = {
+        name: value for name in ("image", "command", "port", "replicas") if (value := given.pop(name)) is not None
+    }
+    if server and not as_deployment:
+        raise click.UsageError(f"--{next(iter(server))} needs --deployment.")
+    if env and as_deployment:
+        raise click.UsageError("Specify either --env or --deployment.")
     if given["infrastructure_plane"] and not (given["has_database"] or given["has_vhost"]):
         raise click.UsageError("--infrastructure-plane needs --database or --vhost.")
     if len(given["url"]) > 1:
@@ -302,6 +355,23 @@ def _service(env: bool, with_namespace: bool, kubeconfig: Path | None, context: 
         complain(f"warning: {warning}")
     if env:
         text = printing.as_yaml([pod.spec(described)])
+    elif as_deployment:
+        text = printing.as_yaml(_deployment(described, **server))
     else:
         text = printing.orders_yaml(service.orders(described), kubeconfig, context, with_namespace=with_namespace)
     click.echo(text, nl=False)
+
+
+def _deployment(
+    service: Service, image: str = "", command: Sequence[str] = (), port: int | None = None, replicas: int = 2
+) -> list[Object]:
+    from worker.cli.manifests import deployment
+
+    port = port or deployment.default_port(service)
+    if not image:
+        raise click.UsageError("--deployment needs --image.")
+    if port is None:
+        raise click.UsageError(f"--deployment needs --port, because the type {service.service_type} has no usual port.")
+    if service.name[0].isdigit():
+        raise click.UsageError("With --deployment, NAME must start with a letter, because it also names a Service.")
+    return deployment.manifests(service, deployment.Server(image=image, command=command, port=port, replicas=replicas))

@@ -77,6 +77,8 @@ class _KubectlDumper(yaml.SafeDumper):
     """A YAML dumper that also quotes strings such as `1e3` and `y`, which kubectl would read as number or boolean."""
 
     def represent_str(self, data: str) -> yaml.ScalarNode:
+        if "\n" in data:
+            return self.represent_scalar("tag:yaml.org,2002:str", data, style="|")
         plain = data[:1].isalpha() and data.lower() not in ("y", "n")
         return self.represent_scalar("tag:yaml.org,2002:str", data, style=None if plain else '"')
 

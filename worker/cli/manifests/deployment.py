@@ -1,0 +1,142 @@
+"""`new service --deployment`: a Deployment for the service's API, its Service, and a Job that migrates its schema.
+
+Reloader starts a rolling update when one of the Secrets changes. The old pods keep serving meanwhile, because the
+previous credential stays valid for a grace period.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from activities.clients.kube.cluster import Object
+from worker.cli.manifests import pod
+from worker.cli.manifests.service import Service
+from worker.cli.manifests.service_types import settings_for
+
+_USER_ID = 42424
+"""`runAsNonRoot` rejects an image whose user is root or a name, so the pod has to choose a number."""
+_DRAIN_SECONDS = 5
+"""A terminating pod keeps serving for this long, so that proxies can remove it from their endpoints."""
+_LONGEST_JOB_NAME = 63
+
+
+@dataclass(frozen=True, kw_only=True)
+class Server:
+    """How the API server runs. Without a `command`, the image's own entrypoint starts it."""
+
+    image: str
+    command: Sequence[str]
+    port: int
+    replicas: int
+
+
+def default_port(service: Service) -> int | None:
+    """Returns the container's most likely port, of those that a user other than root can bind."""
+    candidates = (_cluster_port(service), settings_for(service.service_type).port, urlsplit(service.url).port)
+    return next((port for port in candidates if port and port >= 1024), None)
+
+
+def manifests(service: Service, server: Server) -> list[Object]:
+    printed = [_deployment(service, server), _cluster_service(service, server)]
+    if service.has_database and settings_for(service.service_type).migrate:
+        printed.append(_migration(service, server))
+    return printed
+
+
+def _deployment(service: Service, server: Server) -> Object:
+    settings = settings_for(service.service_type)
+    spec = _pod_spec(service, server)
+    (container,) = spec["containers"]
+    if service.has_database and settings.before_start:
+        spec["initContainers"] = [{**container, "name": "before-start", "command": _script(settings.before_start)}]
+    if server.command:
+        container["command"] = list(server.command)
+    # The known services list their API versions at `/` without a token. Another service may return 401 or 404 there.
+    probe = {"httpGet": {"path": "/", "port": "http"}} if settings.port else {"tcpSocket": {"port": "http"}}
+    container |= {
+        "ports": [{"name": "http", "containerPort": server.port}],
+        "readinessProbe": {**probe, "periodSeconds": 5, "timeoutSeconds": 5},
+        "lifecycle": {"preStop": {"sleep": {"seconds": _DRAIN_SECONDS}}},
+    }
+    labels = _labels(service, "api")
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {**_metadata(service, "api"), "annotations": {"secret.reloader.stakater.com/auto": "true"}},
+        "spec": {
+            "replicas": server.replicas,
+            "strategy": {"rollingUpdate": {"maxUnavailable": 0}},
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": spec},
+        },
+    }
+
+
+def _cluster_service(service: Service, server: Server) -> Object:
+    port = (_cluster_port(service) or 80) if _is_in_cluster(service) else server.port
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": _metadata(service, "api"),
+        "spec": {"selector": _labels(service, "api"), "ports": [{"name": "http", "port": port, "targetPort": "http"}]},
+    }
+
+
+def _migration(service: Service, server: Server) -> Object:
+    """Returns a Job, because init containers of several replicas would change the schema at the same time."""
+    spec = {**_pod_spec(service, server), "restartPolicy": "OnFailure"}
+    spec["containers"][0]["command"] = _script(settings_for(service.service_type).migrate)
+    # A Job cannot be edited, so another image needs another name.
+    suffix = "-migrate-" + hashlib.sha256(json.dumps(spec).encode()).hexdigest()[:8]
+    name = service.name[: _LONGEST_JOB_NAME - len(suffix)] + suffix
+    return {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {**_metadata(service, "migrate"), "name": name},
+        "spec": {"template": {"metadata": {"labels": _labels(service, "migrate")}, "spec": spec}},
+    }
+
+
+def _pod_spec(service: Service, server: Server) -> Object:
+    """Completes the output of `--env`, so that the Pod Security level `restricted` allows the pod."""
+    spec = pod.spec(service)
+    container = {
+        "name": service.name,
+        "image": server.image,
+        **spec["containers"][0],
+        "resources": {"requests": {"cpu": "100m", "memory": "256Mi"}},
+        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+    }
+    return {
+        "automountServiceAccountToken": False,
+        "securityContext": {"runAsNonRoot": True, "runAsUser": _USER_ID, "seccompProfile": {"type": "RuntimeDefault"}},
+        **spec,
+        "containers": [container],
+    }
+
+
+def _is_in_cluster(service: Service) -> bool:
+    """True if the catalog's URL names the printed Service, and not an Ingress in front of it."""
+    url = urlsplit(service.url)
+    labels = (url.hostname or "").split(".")[:3]
+    return url.scheme == "http" and labels == [service.name, service.namespace, "svc"][: len(labels)]
+
+
+def _cluster_port(service: Service) -> int | None:
+    return urlsplit(service.url).port if _is_in_cluster(service) else None
+
+
+def _script(lines: Sequence[str]) -> list[str]:
+    return ["sh", "-ec", "\n".join(lines)]
+
+
+def _metadata(service: Service, component: str) -> Object:
+    return {"name": service.name, "namespace": service.namespace, "labels": _labels(service, component)}
+
+
+def _labels(service: Service, component: str) -> dict[str, str]:
+    return {"app.kubernetes.io/name": service.name, "app.kubernetes.io/component": component}
