@@ -49,6 +49,9 @@ class Health:
             why.append(f"a signal has been pending for {oldest:.0f} s: Temporal has not accepted it")
         return why
 
+    def silent_clusters(self) -> list[str]:
+        return self.engine.silent_clusters(self.fresh_seconds) if self.engine else []
+
     def snapshot(self) -> GaugeValues:
         return self.engine.snapshot() if self.engine else GaugeValues()
 

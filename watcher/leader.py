@@ -12,6 +12,7 @@ import logging
 import random
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError, Conflict
@@ -31,8 +32,9 @@ _log = logging.getLogger(__name__)
 class Leader:
     """Competes for the watcher's Lease until it is cancelled, and runs `lead` whenever this replica holds it.
 
-    installation  is written into the Lease's annotations, so that other installations can recognize ours
-    read_at       the time at which the Lease was last read
+    installation     is written into the Lease's annotations, so that other installations can recognize ours
+    silent_clusters  returns the target clusters that cannot be watched. The Lease lists them for `doctor`
+    read_at          the time at which the Lease was last read
     """
 
     def __init__(
@@ -48,6 +50,7 @@ class Leader:
         self.installation = installation or Installation()
         self.read_at = time.monotonic()
         self.leading = False
+        self.silent_clusters: Callable[[], list[str]] = list
         self._cluster = cluster
         self._namespace = namespace
         self._identity = identity
@@ -203,4 +206,4 @@ class Leader:
                 "leaseTransitions": transitions,
             },
         }
-        return self.installation.named_in(written)
+        return replace(self.installation, silent_clusters=",".join(self.silent_clusters())).named_in(written)

@@ -151,6 +151,7 @@ class _Run:
             RUN, temporal_namespace=self._settings.temporal_namespace, login="" if in_pod else "kubeconfig"
         )
         self._leader = leader = SoleLeader(cluster, namespace, self._identity, installation, take_over=take_over)
+        leader.silent_clusters = self._watcher_health.silent_clusters
         await leader.acquire(self._report_step)
         self._start_part(leader.keep())
         self._start_part(others.started())

@@ -21,13 +21,14 @@ _TERM = "c5c3.io/term"
 
 @dataclass(frozen=True)
 class Installation:
-    """Describes which Temporal an installation of c5c3-orders uses.
+    """Describes which Temporal an installation of c5c3-orders uses, and which clusters it cannot watch.
 
     Each field is stored as an annotation of the watcher's Lease, such as `c5c3.io/temporal-address`.
 
     temporal               RUN for the Temporal that `c5c3-orders run` starts, otherwise EXTERNAL
     temporal_namespace_id  tells the Temporal of a `run` from another at the same address
     login                  "kubeconfig" for a `run` outside a pod, which has a person's rights and no ServiceAccount
+    silent_clusters        the target clusters from which the watcher receives nothing, separated by commas
     """
 
     temporal: str = EXTERNAL
@@ -35,6 +36,7 @@ class Installation:
     temporal_namespace: str = ""
     temporal_namespace_id: str = ""
     login: str = ""
+    silent_clusters: str = ""
 
     @property
     def is_run(self) -> bool:

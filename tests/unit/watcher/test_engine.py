@@ -317,6 +317,25 @@ async def test_dead_target_cluster_shows_in_a_metric_but_does_not_fail_readiness
 
 
 @clock.virtual
+async def test_target_cluster_counts_as_silent_only_while_none_of_its_watches_works(rig: Rig) -> None:
+    def fail(*plurals: str) -> None:
+        for plural in every_kind:
+            target.of(plural).always = (lambda: refusal(503, "Unavailable")) if plural in plurals else None
+
+    every_kind = [source.kind.plural for source in sources_of(REGISTRY)]
+    async with serving(bookmark_seconds=10) as (target, _):
+        rig.server.of("secrets").objects = [registration("edge-1", target.url)]
+        fail(*every_kind)
+        async with running(rig.engine):
+            await until(lambda: rig.engine.silent_clusters(3600) == ["edge-1"])
+            fail("keystoneusers")
+            await until(lambda: rig.engine.silent_clusters(2) == [])
+            fail(*every_kind)
+            await until(lambda: rig.engine.silent_clusters(2) == ["edge-1"])
+            assert rig.engine.silent_clusters(3600) == []
+
+
+@clock.virtual
 async def test_uninstalled_kinds_do_not_fail_readiness(rig: Rig) -> None:
     for plural in ("keystoneroleassignments", "keystoneapplicationcredentials"):
         rig.server.of(plural).always = lambda: web.Response(status=404, text="404 page not found\n")

@@ -12,6 +12,7 @@ from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.waiting import until
 from watcher.leader import Leader
+from worker.runtime.installation import Installation
 
 
 class Leases:
@@ -195,3 +196,14 @@ async def test_leader_keeps_leading_while_the_api_server_answers_429() -> None:
     await asyncio.sleep(0.8)
     assert one.leading
     await one.die()
+
+
+@clock.virtual
+async def test_lease_lists_the_silent_clusters_until_they_recover() -> None:
+    leases, silent = Leases(), ["edge-1", "edge-2"]
+    replica = Replica(leases, "a")
+    replica.leader.silent_clusters = lambda: silent
+    await until(lambda: leases.lease and Installation.of(leases.lease).silent_clusters == "edge-1,edge-2")
+    silent.clear()
+    await until(lambda: Installation.of(leases.lease) == Installation())
+    replica.inputs.cancel()
