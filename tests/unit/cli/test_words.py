@@ -22,7 +22,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
 from tests import ROOT
-from worker.cli import kubeconfig, orders
+from worker.cli import kubeconfig, orders, rotations
 from worker.cli.__main__ import main
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
@@ -204,16 +204,16 @@ def test_every_file_in_a_remedy_exists() -> None:
 )
 def test_rotation_times_are_shown_whatever_their_status_fields_are_called(status: Object) -> None:
     out = io.StringIO()
-    found = report.Explained(workflow_id="id", order=order(), credential=report.credential_of(status))
+    found = report.Explained(workflow_id="id", order=order(), credential=rotations.credential_of(status))
     printing.print_report(Console(file=out, width=200), found)
     assert re.search(r"generation 3, last rotation 2026-01-01T12.* next rotation 2999\S+ \(in \d+d", out.getvalue())
-    assert report.credential_of({"projectID": "1"}) is None
+    assert rotations.credential_of({"projectID": "1"}) is None
 
 
 def test_explain_shows_a_services_application_credential_instead_of_its_password() -> None:
     live = {"credentialID": "c", "credentialGeneration": 5}
-    found = report.credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
-    assert found == report.credential_of(live)
+    found = rotations.credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
+    assert found == rotations.credential_of(live)
 
 
 async def passes(name: str) -> list[runs.Reconciliation]:

@@ -19,7 +19,7 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import tenants, versions
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, CheckState, Diagnosis, fail, guarded, ok, skip, warn
 from worker.cli.doctor.installation import aggregation, management, own_temporal, rights, targets, temporal
-from worker.cli.doctor.orders import deletions, expiring, leftovers, lockouts, ready_orders, systems, waits
+from worker.cli.doctor.orders import deletions, expiring, leftovers, lockouts, ready_orders, restarts, systems, waits
 from worker.cli.doctor.plane import planes
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
@@ -52,10 +52,9 @@ async def _diagnose(reach: Reach, account: str, stuck_after: float) -> list[Chec
     account  the product's ServiceAccount, empty for the default
     """
     installed, since = await _installation(reach)
-    standalone = installed if installed and installed.is_run else None
     began = datetime.now(UTC)
     (client, checks), (listed, of_clusters) = await asyncio.gather(
-        _temporal(reach, installed), _clusters(reach, account, stuck_after, standalone)
+        _temporal(reach, installed), _clusters(reach, account, stuck_after, installed)
     )
     if client is not None and listed is not None and listed.answered:
         try:
@@ -108,15 +107,15 @@ async def _temporal(reach: Reach, installed: Installation | None) -> tuple[Clien
 
 
 async def _rights(
-    cluster: Cluster, reach: Reach, account: str, caller: str, standalone: Installation | None
+    cluster: Cluster, reach: Reach, account: str, caller: str, installed: Installation | None
 ) -> list[Check]:
-    if standalone and standalone.login and not account:
+    if installed and installed.is_run and installed.login and not account:
         return [skip("rights", "`c5c3-orders run` uses the permissions of its kubeconfig, not a ServiceAccount")]
     return await rights.checks(cluster, reach.settings, account, caller)
 
 
 async def _clusters(
-    reach: Reach, account: str, stuck_after: float, standalone: Installation | None
+    reach: Reach, account: str, stuck_after: float, installed: Installation | None
 ) -> tuple[Listed | None, list[Check]]:
     """Checks all clusters. Returns the listed orders and the results.
 
@@ -136,9 +135,9 @@ async def _clusters(
     served = [order for order in listed.orders if (order.namespace, order.ref.cluster) not in stranded]
     by_area = await asyncio.gather(
         guarded("management", management.checks(clusters.management, reach.settings, registry, listed.orders)),
-        guarded("rights", _rights(clusters.management, reach, account, caller, standalone)),
+        guarded("rights", _rights(clusters.management, reach, account, caller, installed)),
         guarded("rights", aggregation.checks(clusters.management)),
-        guarded("targets", targets.checks(clusters, registry)),
+        guarded("targets", targets.checks(clusters, registry, installed)),
         guarded("planes", planes.checks(clusters, served)),
         guarded("orders", leftovers.children(clusters, registry)),
         guarded("orders", ready_orders.shared_types(clusters.management, listed.orders)),
@@ -153,6 +152,7 @@ async def _clusters(
         checks += registered_twice
     checks += _unread(listed)
     checks += await guarded("orders", expiring.checks(clusters.management, listed.orders, registry))
+    checks += await restarts.checks(reach, listed.orders)
     checks += waits.checks(listed.orders, registry)
     checks += deletions.force_deleted(stranded)
     if listed.answered:

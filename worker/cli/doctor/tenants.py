@@ -10,6 +10,7 @@ from activities.clients.kube.clusters import Clusters
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor.check import Check, fail, ok, skip, warn
+from worker.cli.doctor.orders import restarts
 from worker.cli.names import some
 from worker.cli.orders import Order
 from worker.cli.reach import Reach, forbidden
@@ -62,6 +63,7 @@ async def _orders(clusters: Clusters, reach: Reach, namespace: str) -> list[Chec
         results.append(fail(AREA, text, "contact your platform team"))
     if waiting := [order for order in listed.orders if order.reasons and not order.ready]:
         results.append(warn(AREA, f"not Ready: {_named(waiting)}", f"kubectl get c5c3 -n {namespace} -o wide"))
+    results += await restarts.checks(reach, listed.orders)
     ready = sum(order.ready for order in listed.orders)
     return [*results, ok(AREA, f"{ready} of {len(listed.orders)} orders in {namespace} are Ready")]
 

@@ -12,11 +12,11 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import complain
 from worker.cli.explain import report, runs
 from worker.cli.explain.children import ExplainedChild
-from worker.cli.explain.report import CredentialDates, Explained, ExplainedCondition
+from worker.cli.explain.report import Explained, ExplainedCondition
 from worker.cli.explain.runs import ExplainedRun, ExplainedStep
 from worker.cli.orders import Order, age, dated
 from worker.cli.reach import Reach
-from worker.cli.rotations import describe_expiry
+from worker.cli.rotations import CredentialDates, describe_expiry
 from worker.cli.show import Row, styled
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.reconcile.conditions import NOT_ALL_READY, READY
@@ -77,6 +77,11 @@ def _print_head(out: Console, explained: Explained, order: Order) -> None:
         show.paragraph(out, f"credential: {_credential(credential)}")
         if credential.expiring and credential.expires:
             show.paragraph(out, _expiry_warning(credential.expires, order), "yellow")
+    for workload in explained.stale_workloads:
+        show.paragraph(out, f"{workload.message}.", "yellow")
+        show.paragraph(out, f"-> {workload.remedy}", "bold")
+    for check in explained.skipped:
+        show.paragraph(out, f"skipped: {check}", "dim")
     if explained.run and explained.run.stuck:
         stuck = "The order's workflow is stuck, so its status may be stale, and updates and deletion are blocked."
         show.paragraph(out, f"{stuck} {runs.UNSTICK}", "yellow")

@@ -12,10 +12,12 @@ from datetime import UTC, datetime
 
 from pydantic import Field
 
+from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from worker.cli import lookup, orders
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.consumers import stale
 from worker.cli.explain import children, runs
 from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.gaps import Gaps
@@ -23,7 +25,7 @@ from worker.cli.explain.remedies import remedy
 from worker.cli.explain.runs import ExplainedRun
 from worker.cli.orders import Order
 from worker.cli.reach import Reach, cause
-from worker.cli.rotations import expiry_of_order
+from worker.cli.rotations import CredentialDates, credential_of, expiry_of_order
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Condition, Model
@@ -47,26 +49,6 @@ class ExplainedCondition(Model):
     message_has_remedy: bool = Field(False, exclude=True)
 
 
-class CredentialDates(Model):
-    """The generation and the dates of an order's credential, as far as its status has them.
-
-    next_rotation  None unless the order is Ready
-    expires        the expiry of the credential in the delivered Secret
-    expiring       that credential is near or past its expiry, and has not been replaced
-    """
-
-    generation: int | None = None
-    last_rotation: datetime | None = None
-    next_rotation: datetime | None = None
-    expires: datetime | None = None
-    expiring: bool = False
-
-
-_CREDENTIAL_FIELDS = {
-    "generation": ("credentialGeneration", "passwordGeneration"),
-    "last_rotation": ("lastRotation", "lastPasswordRotation", "credentialsRefreshedAt"),
-    "next_rotation": ("nextRotation", "nextPasswordRotation"),
-}
 ORDER_PART = "the order"
 _PLANE_PART = "the ControlPlane"
 _NAMED_SECONDS = 10.0
@@ -77,6 +59,7 @@ _UNNAMED_SECONDS = 2.0
 class Explained(Model):
     """The result of `explain`. `order` is None if it does not exist; a run or children may remain.
 
+    skipped      the checks that were not possible, which is no fault
     suggestions  the workflow ids of similar orders, if this one does not exist
     failed       the parts that could not be read for another reason than the user's rights
     problems     the lines of `unread` that are printed
@@ -88,6 +71,8 @@ class Explained(Model):
     order: Order | None = None
     conditions: tuple[ExplainedCondition, ...] = ()
     credential: CredentialDates | None = None
+    stale_workloads: tuple[stale.StaleWorkload, ...] = ()
+    skipped: tuple[str, ...] = ()
     children: tuple[ExplainedChild, ...] = ()
     run: ExplainedRun | None = None
     unread: tuple[str, ...] = ()
@@ -104,8 +89,8 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
     kind = reach.registry[ref.kind]
     gaps = Gaps()
     home, raw, order = await _read_order(reach, ref, gaps)
-    its_children, (run, has_no_open_run) = await asyncio.gather(
-        _children(kind, clusters, home, ref, raw, gaps), _run(reach, ref, order, gaps)
+    its_children, (run, has_no_open_run), (workloads, skipped) = await asyncio.gather(
+        _children(kind, clusters, home, ref, raw, gaps), _run(reach, ref, order, gaps), _workloads(reach, order)
     )
     if run is None and _PLANE_PART in gaps.hidden:
         has_no_open_run = False  # the kubeconfig may be a target cluster's, whose orders have other workflow ids
@@ -115,6 +100,8 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
         order=order,
         conditions=_conditions(ref, raw) if raw else (),
         credential=delivered_credential(order, kind) if order else None,
+        stale_workloads=tuple(workloads),
+        skipped=skipped,
         children=tuple(its_children),
         run=run,
         unread=gaps.lines,
@@ -152,13 +139,16 @@ def delivered_credential(order: Order, kind: OrderKind) -> CredentialDates | Non
     return dates
 
 
-def credential_of(status: Object) -> CredentialDates | None:
-    """Returns the credential's dates. Kinds name them differently, and a KeystoneService has them under `account`."""
-    fields = {**status, **(status.get("account") or {})}
-    if "credentialID" in (fields.get("applicationCredential") or {}):
-        fields = fields["applicationCredential"]  # the service uses that instead of its password
-    values = {key: next(filter(None, map(fields.get, names)), None) for key, names in _CREDENTIAL_FIELDS.items()}
-    return CredentialDates.model_validate(values) if any(values.values()) else None
+async def _workloads(reach: Reach, order: Order | None) -> tuple[list[stale.StaleWorkload], tuple[str, ...]]:
+    """Returns the workloads that use a replaced credential of the order, or why they could not be checked."""
+    if order is None or not stale.has_credential(order):
+        return [], ()
+    if order.ref.cluster:
+        return [], (stale.skipped_on([order.cluster]),)
+    try:
+        return await stale.find(reach, [order]), ()
+    except ClusterError as error:
+        return [], (stale.skipped_in([order.namespace], error),)
 
 
 def _conditions(ref: OrderRef, raw: Object) -> tuple[ExplainedCondition, ...]:

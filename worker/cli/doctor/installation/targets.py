@@ -1,6 +1,7 @@
 """Checks each target cluster's registration, reachability, kinds and rights.
 
-The checks log in with the registration's kubeconfig, so they review the caller's own rights.
+The checks log in with the registration's kubeconfig, so they review the caller's own rights. The operator's pods may
+have other network access than the caller, so the watcher lists the clusters that it cannot watch on its Lease.
 """
 
 from __future__ import annotations
@@ -17,22 +18,27 @@ from worker.cli.doctor.check import Check, fail, guarded, ok
 from worker.cli.doctor.installation import management, rights
 from worker.cli.orders import Listed
 from worker.cli.reads import planes_of
+from worker.runtime.installation import Installation
 from workflows.api.controlplane import ControlPlane
 from workflows.declaration.kind import Registry
 
 AREA = "targets"
 _WIDEN = "add the namespace to the `namespaces` key of Secret {}. Until then, its Database objects are not watched"
+_NETWORK_POLICY = (
+    "The chart's NetworkPolicy blocks the operator's pods unless networkPolicy.apiServerPorts lists that server's port"
+)
 
 
-async def checks(clusters: Clusters, registry: Registry) -> list[Check]:
+async def checks(clusters: Clusters, registry: Registry, installed: Installation | None) -> list[Check]:
     names = await clusters.registered()
     if not names:
         return [ok(AREA, "no target cluster is registered")]
     planes: list[ControlPlane] = []
     with suppress(ClusterError):  # reported by the checks of planes
         planes = await planes_of(clusters)
+    silent = installed.silent_clusters.split(",") if installed else []
     results = await asyncio.gather(
-        *(guarded(AREA, _check_cluster(clusters, registry, name, planes), name) for name in names)
+        *(guarded(AREA, _check_cluster(clusters, registry, name, planes, silent), name) for name in names)
     )
     return [check for result in results for check in result]
 
@@ -56,7 +62,9 @@ def served_once(listed: Listed, names: Sequence[str]) -> tuple[Listed, list[Chec
     return listed.model_copy(update={"orders": originals}), checks
 
 
-async def _check_cluster(clusters: Clusters, registry: Registry, name: str, planes: list[ControlPlane]) -> list[Check]:
+async def _check_cluster(
+    clusters: Clusters, registry: Registry, name: str, planes: list[ControlPlane], silent: Sequence[str]
+) -> list[Check]:
     try:
         cluster = await clusters.get(name)
         served = await orders.served_in(clusters, name)
@@ -73,11 +81,15 @@ async def _check_cluster(clusters: Clusters, registry: Registry, name: str, plan
                 )
             ]
         remedy = (
-            "check that its API server is reachable from here. If the cluster is permanently gone, see"
-            ' "Retire a cluster" in docs/how-to/target-clusters.md'
+            f"check that its API server is reachable from here. {_NETWORK_POLICY}. If the cluster is permanently gone,"
+            ' see "Retire a cluster" in docs/how-to/target-clusters.md'
         )
         return [fail(AREA, f"{name} is unreachable: {error}", remedy)]
     checks = [ok(AREA, f"connected to {name} as {caller}"), *await versions.of_kubernetes(cluster)]
+    if name in silent:
+        text = f"{name} responds to this command, but the operator cannot watch it, so its orders are not reconciled"
+        remedy = f"check that the operator can reach its API server. {_NETWORK_POLICY}. The watcher's log has the error"
+        checks.append(fail(AREA, text, remedy))
     checks += await management.served(AREA, cluster, registry.definitions(on_target=True), served[0] or "default")
     keystones = {plane.keystone_namespace: plane.key for plane in planes if plane.keystone_cluster == name}
     checks += [

@@ -1,0 +1,193 @@
+"""What `doctor` reports about containers with a replaced credential. tests/pods has real pods."""
+
+from __future__ import annotations
+
+import shlex
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from activities.clients.errors import ClusterError
+from worker.cli.doctor.check import CheckState
+from worker.cli.doctor.orders import restarts
+from worker.cli.orders import order_of
+from workflows.reconcile.times import rfc3339
+from workflows.registry import REGISTRY
+
+NOW = datetime.now(UTC)
+WHOLE_SECRET = {"envFrom": [{"configMapRef": {"name": "settings"}}, {"secretRef": {"name": "app-credentials"}}]}
+FORBIDDEN = ClusterError("listing", 403, "Forbidden", "")
+
+
+def at(hours):
+    return rfc3339(NOW + timedelta(hours=hours))
+
+
+def order(kind, status, *, spec=None, cluster="management", **meta):
+    meta = {"name": "app", "namespace": "books", "creationTimestamp": at(-1000), **meta}
+    return order_of(REGISTRY[kind].resource, cluster, {"metadata": meta, "spec": spec or {}, "status": status})
+
+
+def database(status=None, **more):
+    return order("MariaDBDatabase", {"credentialsRefreshedAt": at(-1), **(status or {})}, **more)
+
+
+def service(account, **more):
+    return order("KeystoneService", {"account": account}, spec={"account": {"roles": ["service"]}}, **more)
+
+
+def pod(started=-5, uses=WHOLE_SECRET, owner="apps/v1 ReplicaSet my-web-5d4f", state="running", **meta):
+    owners = [dict(zip(("apiVersion", "kind", "name"), owner.split(" ", 2), strict=False), controller=bool(owner))]
+    return {
+        "metadata": {"name": "one", "labels": {"pod-template-hash": "5d4f"}, "ownerReferences": owners, **meta},
+        "spec": {"containers": [{"name": "proxy"}, {"name": "web", **uses}]},
+        "status": {
+            "containerStatuses": [
+                {"name": "web", "state": {state: {"startedAt": at(started)}}},
+                {"name": "proxy", "state": {"running": {"startedAt": at(-900)}}},
+            ]
+        },
+    }
+
+
+def key(name, secret="app-credentials"):
+    reference = {"secretKeyRef": {"name": secret, "key": name}}
+    return {"env": [{"name": "A", "value": "a"}, {"name": "B", "valueFrom": reference}]}
+
+
+async def checks(ordered, *pods, written=0, error=None):
+    """`written` is the hour of the last write to the Secret's data, or None if the caller may not read it."""
+
+    async def pages(_kind, _namespace):
+        if error:
+            raise error
+        for each in pods:
+            yield {"items": [each]}
+
+    async def secrets(*_, **__):
+        if written is None:
+            raise FORBIDDEN
+        fields = [{"time": at(written), "fieldsV1": {"f:data": {}}}, {"time": at(0), "fieldsV1": {"f:metadata": {}}}]
+        return {"items": [{"metadata": {"managedFields": fields}}]}
+
+    clusters = SimpleNamespace(management=SimpleNamespace(pages=pages, list=secrets))
+    settings = SimpleNamespace(cluster_options=("--context", "prod"))
+    reach = SimpleNamespace(clusters=AsyncMock(return_value=clusters), registry=REGISTRY, settings=settings)
+    return await restarts.checks(reach, [ordered])
+
+
+async def warnings(*given, **options):
+    return [check for check in await checks(*given, **options) if check.state is CheckState.WARN]
+
+
+ROTATED = {"credentialID": "b", "credentialGeneration": 2, "lastRotation": at(-1)}
+GRACE = {"previousCredentialDeleteAt": at(23)}
+PASSWORD = {"passwordGeneration": 2, "lastPasswordRotation": at(-1)}
+VHOST = {"passwordGeneration": 2, "lastRotation": at(-1)}
+
+
+@pytest.mark.parametrize(
+    ("ordered", "deadline"),
+    [
+        (database(), f"stops working by {at(43)}"),
+        (database({"credentialsRevokedUpTo": at(-2)}), "no longer works"),
+        (database({"credentialsRevokedUpTo": at(-6)}), "`rotate --now` may have revoked it"),
+        (database(creationTimestamp=at(-2)), "if an earlier order of this name was deleted"),
+        (order("KeystoneUser", PASSWORD), "no longer works"),
+        (order("KeystoneApplicationCredential", ROTATED | GRACE), f"stops working by {at(23)}"),
+        (order("KeystoneApplicationCredential", ROTATED), "no longer works"),
+        (service(PASSWORD), "no longer works"),
+        (service({"passwordGeneration": 1}, creationTimestamp=at(-1)), "no longer works"),
+        (service({"applicationCredential": ROTATED | GRACE}), f"stops working by {at(23)}"),
+        (service({"passwordGeneration": 1, "applicationCredential": GRACE}), f"stops working by {at(23)}"),
+        (order("RabbitMQVhost", VHOST | {"previousPasswordDeleteAt": at(23)}), at(23)),
+        (order("RabbitMQVhost", VHOST | {"connectedUsers": ["v1"]}), "until its last connection closes"),
+        (order("RabbitMQVhost", VHOST), "no longer works"),
+    ],
+)
+async def test_deployment_is_named_once_with_the_deadline_of_its_oldest_container(ordered, deadline):
+    (warning,) = await warnings(ordered, pod(-3), pod(-5), pod(0))
+    assert warning.text.startswith("Deployment books/my-web still uses a replaced credential")
+    assert deadline in warning.text
+    assert warning.remedy == "kubectl --context prod -n books rollout restart deployment/my-web"
+    assert await warnings(ordered, pod(-1)) == []
+
+
+async def test_database_credential_has_expired_two_days_after_the_container_started():
+    (warning,) = await warnings(database(), pod(-49))
+    assert warning.text.endswith("no longer works")
+
+
+@pytest.mark.parametrize(
+    "unaffected",
+    [
+        pod(uses=key("host")),
+        pod(uses=key("password", "other-credentials")),
+        pod(uses={"volumeMounts": [{"name": "app-credentials"}]}),
+        pod(state="terminated"),
+        pod(deletionTimestamp=at(0)),
+        {**pod(), "status": {"phase": "Pending"}},
+    ],
+)
+async def test_only_a_running_container_with_the_credential_in_its_environment_is_reported(unaffected):
+    assert await warnings(database(), unaffected) == []
+    assert await warnings(database(), unaffected, pod(uses=key("password")))
+
+
+async def test_sidecar_is_reported():
+    body = pod()
+    body["spec"] = {"initContainers": body["spec"]["containers"], "containers": []}
+    body["status"] = {"initContainerStatuses": body["status"]["containerStatuses"]}
+    assert await warnings(database(), body)
+
+
+@pytest.mark.parametrize(
+    "ordered",
+    [
+        database(deletionTimestamp=at(0)),
+        database({"conditions": [{"type": "Ready", "status": "False", "reason": "AccessRevoked"}]}),
+        order("KeystoneProject", {"projectID": "1"}),
+        service({**PASSWORD, "applicationCredential": ROTATED | {"credentialGeneration": 1}}),
+    ],
+    ids=["deleted", "revoked", "without a Secret", "only its hidden password was rotated"],
+)
+async def test_order_without_a_newer_credential_asks_for_no_restart(ordered):
+    assert await warnings(ordered, pod()) == []
+
+
+async def test_credential_that_is_not_delivered_yet_asks_for_no_restart():
+    assert await warnings(order("KeystoneApplicationCredential", ROTATED | GRACE), pod(-5), written=-6) == []
+
+
+async def test_caller_who_may_not_read_secrets_still_gets_the_warning():
+    assert await warnings(database(), pod(), written=None)
+
+
+@pytest.mark.parametrize(
+    ("owner", "remedy"),
+    [
+        ("apps/v1 StatefulSet db", "rollout restart statefulset/db"),
+        ("apps/v1 DaemonSet a; b", "rollout restart " + shlex.quote("daemonset/a; b")),
+        ("apps.kruise.io/v1beta1 StatefulSet db", "replace the pods"),
+        ("apps/v1 ReplicaSet my-web", "replace the pods"),
+        ("batch/v1 Job import", "run the Job again"),
+        ("", "recreate the pod"),
+    ],
+)
+async def test_restart_command_fits_the_pods_controller(owner, remedy):
+    (warning,) = await warnings(database(), pod(owner=owner))
+    assert remedy in warning.remedy
+
+
+@pytest.mark.parametrize("error", [FORBIDDEN, ClusterError("listing", 503, "Unavailable", "")])
+async def test_check_is_skipped_if_pods_cannot_be_listed(error):
+    (check,) = await checks(database(), error=error)
+    assert (check.skipped, check.state) == (True, CheckState.OK)
+
+
+async def test_order_on_a_target_cluster_is_not_compared_with_the_management_clusters_pods():
+    (check,) = await checks(database(cluster="edge-1"), pod())
+    assert check.skipped
+    assert "edge-1" in check.text

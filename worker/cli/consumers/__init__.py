@@ -1,0 +1,1 @@
+"""Finds workloads that still use a replaced credential, for `doctor` and `explain`."""

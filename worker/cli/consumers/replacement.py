@@ -1,0 +1,76 @@
+"""Reads from an order's status when its credential was last replaced, and how long an earlier one can work."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from worker.cli.orders import Order, dated
+from worker.cli.rotations import credential_of
+from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, users_in
+from workflows.api.rotation import CredentialStatus, Schedule
+from workflows.declaration.kind import OrderKind
+from workflows.reconcile.times import parsed
+
+
+@dataclass(frozen=True)
+class Deadline:
+    """When a replaced credential stops working, as a time and in words. `at` is None if no such time lies ahead."""
+
+    at: datetime | None
+    text: str
+
+
+_ENDED = Deadline(None, "no longer works")
+_WHILE_CONNECTED = "a scheduled rotation keeps it until its last connection closes"
+
+
+def replaced_at(order: Order) -> datetime | None:
+    """Returns when the order's credential was last replaced, or None if it has no credential."""
+    application = _application_credential(order)
+    account = order.spec.get("account")
+    if account and application.previous_delete_at and not application.id:
+        # The service has switched back to its password, which started the grace period.
+        return application.previous_delete_at - Schedule.model_validate(account.get("rotation") or {}).grace_period
+    dates = credential_of(order.status)
+    if dates is None:
+        return None
+    # A first credential can only have replaced that of a deleted order with the same name.
+    return order.created if dates.generation == 1 else dates.last_rotation
+
+
+def deadline(order: Order, kind: OrderKind, started: datetime) -> Deadline:
+    """Returns the deadline of the replaced credential that a container received at `started`."""
+    if issued := parsed(order.status.get("credentialsRefreshedAt") or ""):
+        return _of_lease(order, kind, issued, started)
+    if grace_ends := users_in(order.status).previous_delete_at:
+        return Deadline(grace_ends, f"can stop working at {dated(grace_ends)} or earlier, but {_WHILE_CONNECTED}")
+    if order.status.get(CONNECTED_USERS):
+        return Deadline(None, f"is past its grace period, but {_WHILE_CONNECTED}")
+    return _until(_application_credential(order).previous_delete_at)  # a password has no grace period
+
+
+def _of_lease(order: Order, kind: OrderKind, issued: datetime, started: datetime) -> Deadline:
+    """A database credential has a fixed lifetime, which began at an unknown time before the container started."""
+    lifetime = kind.lifetime(order.spec, order.status) if kind.lifetime else None
+    assert lifetime is not None, "every issued database credential expires"
+    duration = lifetime.expires_at - issued
+    revoked_up_to = parsed(order.status.get("credentialsRevokedUpTo") or "")
+    if revoked_up_to and started <= revoked_up_to:
+        return _ENDED
+    if revoked_up_to and started < revoked_up_to + duration:
+        return _until(started + duration, ", and `rotate --now` may have revoked it already")
+    if order.created and started < order.created:
+        return _until(started + duration, ", and was revoked already if an earlier order of this name was deleted")
+    return _until(started + duration)
+
+
+def _until(time: datetime | None, remark: str = "") -> Deadline:
+    if time is None or time <= datetime.now(UTC):
+        return _ENDED
+    return Deadline(time, f"stops working by {dated(time)} at the latest{remark}")
+
+
+def _application_credential(order: Order) -> CredentialStatus:
+    account = order.status.get("account") or {}
+    return CredentialStatus.model_validate(account.get("applicationCredential") or order.status)

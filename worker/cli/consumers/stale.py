@@ -1,0 +1,115 @@
+"""Compares the start of each container with the last replacement of the credential in its environment.
+
+The operator has no permission on pods, so this uses the caller's own, and works only on the caller's cluster.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster
+from worker.cli.consumers import pods, replacement
+from worker.cli.consumers.pods import Consumer, Owner
+from worker.cli.names import some
+from worker.cli.orders import Order
+from worker.cli.reach import Reach, cause, forbidden
+from workflows.api.kinds import SECRET
+from workflows.api.meta import Model
+from workflows.api.secret import secret_name
+from workflows.reconcile.gates import ACCESS_REVOKED
+
+_SKIPPED = "did not check whether workloads use a replaced credential"
+_ROLLED_OUT = ("Deployment", "StatefulSet", "DaemonSet")
+
+
+class StaleWorkload(Model):
+    """A workload that uses a replaced credential. `expires` is None if that credential is past its deadline."""
+
+    kind: str
+    name: str
+    expires: datetime | None
+    message: str
+    remedy: str
+
+
+def has_credential(order: Order) -> bool:
+    """True if the order has a credential that a restarted workload could use."""
+    return not order.deleting and ACCESS_REVOKED not in order.reasons and replacement.replaced_at(order) is not None
+
+
+async def find(reach: Reach, orders: Sequence[Order]) -> list[StaleWorkload]:
+    """Checks the workloads of these orders, which share one namespace. Raises ClusterError if pods cannot be listed."""
+    cluster = (await reach.clusters()).management
+    by_secret: dict[str, list[Consumer]] = {}
+    for consumer in await pods.consumers_in(cluster, orders[0].namespace):
+        by_secret.setdefault(consumer.secret, []).append(consumer)
+
+    found = []
+    for order in orders:
+        oldest: dict[Owner, Consumer] = {}
+        stale = await _stale(cluster, order, by_secret.get(secret_name(order.name), ()))
+        for consumer in sorted(stale, key=lambda each: each.started):
+            oldest.setdefault(consumer.owner, consumer)
+        found += [_describe(reach, order, consumer) for consumer in oldest.values()]
+    return found
+
+
+def skipped_in(namespaces: Sequence[str], error: ClusterError) -> str:
+    why = "you are not allowed to list pods there" if forbidden(error) else cause(error)
+    return f"{_SKIPPED} in {some(namespaces)}: {why}"
+
+
+def skipped_on(targets: Sequence[str]) -> str:
+    return f"{_SKIPPED} on {some(targets)}: use `c5c3-orders explain` with your own kubeconfig for that cluster"
+
+
+async def _stale(cluster: Cluster, order: Order, consumers: Sequence[Consumer]) -> list[Consumer]:
+    replaced = replacement.replaced_at(order)
+    older = [consumer for consumer in consumers if replaced and consumer.started < replaced]
+    if not older:
+        return []
+    # The status has a new date before the credential is delivered, and after a restore. A restart would not help a
+    # container that started after the last write to the Secret.
+    written = await _last_write(cluster, order)
+    return [consumer for consumer in older if written is None or consumer.started < written]
+
+
+async def _last_write(cluster: Cluster, order: Order) -> datetime | None:
+    """Returns when an owner of the Secret's data last changed it. None if that is unknown, as with the role `view`."""
+    with suppress(ClusterError):
+        listed = await cluster.list(SECRET, order.namespace, name=secret_name(order.name), metadata_only=True)
+        entries = [entry for secret in listed["items"] for entry in secret["metadata"].get("managedFields", ())]
+        times = [entry["time"] for entry in entries if "time" in entry and "f:data" in entry.get("fieldsV1", {})]
+        return max(map(datetime.fromisoformat, times), default=None)
+    return None
+
+
+def _describe(reach: Reach, order: Order, consumer: Consumer) -> StaleWorkload:
+    owner = consumer.owner
+    deadline = replacement.deadline(order, reach.registry[order.kind], consumer.started)
+    return StaleWorkload(
+        kind=owner.kind,
+        name=owner.name,
+        expires=deadline.at,
+        message=(
+            f"{owner.kind} {order.namespace}/{owner.name} still uses a replaced credential from Secret"
+            f" {consumer.secret}. That credential {deadline.text}"
+        ),
+        remedy=_restart(owner, order.namespace, reach.settings.cluster_options),
+    )
+
+
+def _restart(owner: Owner, namespace: str, cluster_options: Sequence[str]) -> str:
+    if owner.api_version == "apps/v1" and owner.kind in _ROLLED_OUT:
+        target = f"{owner.kind.lower()}/{owner.name}"
+        return shlex.join(["kubectl", *cluster_options, "-n", namespace, "rollout", "restart", target])
+    # No command deletes these pods, because a Job would lose its work, and a bare pod would not come back.
+    if owner.kind == "Job":
+        return "run the Job again if it cannot finish in time"
+    if owner.kind == pods.POD.kind:
+        return "recreate the pod from its manifest, because no controller would replace it"
+    return f"replace the pods of this {owner.kind}, one at a time"
