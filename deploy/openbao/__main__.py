@@ -11,18 +11,18 @@ are kept, except for the operator's own policies.
   setup-eso-tenant       create the External Secrets store for a namespace
 
 All settings are passed as arguments, and secrets are read from files ("-" is
-standard input). Environment variables are ignored.
+standard input). Variables such as BAO_TOKEN are ignored.
 """
 
 from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable, Sequence
-from pathlib import Path
+from collections.abc import Sequence
 
 from activities.clients import saved
-from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
+from deploy.openbao import connecting
+from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
 from worker.runtime.start import Parser
 from workflows.api.tenant_store import tenant_store
@@ -42,12 +42,7 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
             "--namespace", dest="openbao_namespace", metavar="NAME", help="OpenBao (not Kubernetes) namespace."
         )
         if name != "setup-eso-tenant":
-            step.add_argument("--ca", required=True, metavar="FILE", help="CA certificate for verifying OpenBao.")
-            step.add_argument("--cert", required=True, metavar="FILE", help="Client certificate.")
-            step.add_argument("--key", required=True, metavar="FILE", help="Private key of the client certificate.")
-            step.add_argument(
-                "--token-file", required=True, metavar="FILE", help="OpenBao token file, or - for standard input."
-            )
+            connecting.add_options(step)
         if name in ("setup-auth", "setup-policies", "all", "setup-database-tenant"):
             step.add_argument("--overwrite", action="store_true", help="Also replace existing roles and policies.")
         if name in ("setup-auth", "all"):
@@ -79,9 +74,11 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
             )
         if name.endswith("-tenant"):
             step.add_argument("namespace", help="Namespace of the ControlPlane, or the namespace for the new store.")
-            step.add_argument("--kubeconfig", required=True, metavar="FILE", help="Management cluster kubeconfig.")
-            step.add_argument("--context", metavar="NAME", help="Kubeconfig context. Default: the current context.")
-            step.add_argument("--kubectl", default="kubectl", help="Path to the kubectl binary.")
+        step.add_argument(
+            "--kubeconfig", metavar="FILE", help="Management cluster kubeconfig. Default: as for kubectl."
+        )
+        step.add_argument("--context", metavar="NAME", help="Kubeconfig context. Default: the current context.")
+        step.add_argument("--kubectl", default="kubectl", help="Path to the kubectl binary.")
         if name == "setup-database-tenant":
             step.add_argument("plane", help="The ControlPlane's name.")
             step.add_argument("--address", help="HOST:PORT of MariaDB, if OpenBao cannot reach its Service.")
@@ -97,22 +94,22 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
 
 
 def run(options: argparse.Namespace) -> None:
+    cluster = Cluster(options.kubeconfig, options.kubectl, options.context)
     if options.step == "setup-eso-tenant":
-        cluster = Cluster(options.kubeconfig, options.kubectl, options.context)
         objects = tenant_store(options.namespace, options.url, options.openbao_namespace)
         cluster.apply(objects)
         for each in objects:
             print(f"wrote {each['kind']} {options.namespace}/{each['metadata']['name']}")
         return
     reviewer = _reviewer(options) if options.step in ("setup-auth", "all") else None
-    cert = (options.cert, options.key)
-    for file in (options.ca, *cert):
-        if Path(file).is_file():
-            _read(file, lambda _content: "")  # checks the size, because OpenSSL reads these files without a limit
-    connection = Connection(options.url, options.ca, cert, _read(options.token_file), options.openbao_namespace)
-    bootstrap = Bootstrap(connection, overwrite=getattr(options, "overwrite", False), report=print)
+    with connecting.connection(options, cluster) as connection:
+        bootstrap = Bootstrap(connection, overwrite=getattr(options, "overwrite", False), report=print)
+        _configure(bootstrap, cluster, reviewer, options)
+
+
+def _configure(bootstrap: Bootstrap, cluster: Cluster, reviewer: Reviewer | None, options: argparse.Namespace) -> None:
     if options.step == "setup-database-tenant":
-        _database_tenant(bootstrap, options)
+        _database_tenant(bootstrap, cluster, options)
     if options.step == "setup-operator":
         bootstrap.operator(options.operator_service_account, options.operator_namespace)
     if options.step in ("setup-secret-engines", "all"):
@@ -123,8 +120,7 @@ def run(options: argparse.Namespace) -> None:
         bootstrap.policies()
 
 
-def _database_tenant(bootstrap: Bootstrap, options: argparse.Namespace) -> None:
-    cluster = Cluster(options.kubeconfig, options.kubectl, options.context)
+def _database_tenant(bootstrap: Bootstrap, cluster: Cluster, options: argparse.Namespace) -> None:
     database, password = tenant(cluster, options.namespace, options.plane, options.address, options.server_address)
     bootstrap.database_tenant(database, password)
     if database.servers and options.address and not options.server_address:
@@ -140,23 +136,18 @@ def _reviewer(options: argparse.Namespace) -> Reviewer:
         raise BootstrapError("--kubernetes-ca and --reviewer-token-file must be specified together")
     if not options.kubernetes_ca:
         return Reviewer(options.kubernetes_host)
-    ca = _read(options.kubernetes_ca, lambda content: saved.pem(content).decode())
-    return Reviewer(options.kubernetes_host, ca, _read(options.reviewer_token_file))
-
-
-def _read(file: str, parse: Callable[[bytes], str] = saved.token) -> str:
-    try:
-        return parse(saved.read_stream(sys.stdin.buffer, "standard input") if file == "-" else saved.read(file))
-    except saved.Unreadable as error:
-        raise BootstrapError(f"{'standard input' if file == '-' else file} {error}") from None
-    except OSError as error:
-        raise BootstrapError(f"{error.filename} cannot be read: {error.strerror}") from None
+    ca = connecting.read(options.kubernetes_ca, lambda content: saved.pem(content).decode())
+    return Reviewer(options.kubernetes_host, ca, connecting.read(options.reviewer_token_file))
 
 
 def main(argv: Sequence[str] | None = None, prog: str = PROGRAM) -> int:
     """Runs one step and reports a failure in one sentence."""
+    arguments = parser(prog)
+    options = arguments.parse_args(argv)
+    if missing := connecting.missing_options(options):
+        arguments.error(f"the following arguments are required without --tls-secret: {', '.join(missing)}")
     try:
-        run(parser(prog).parse_args(argv))
+        run(options)
     except (BootstrapError, InvalidSetup, ValueError, OSError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1

@@ -12,6 +12,7 @@ from typing import Any
 
 import hvac
 import requests
+from requests.adapters import HTTPAdapter
 
 from activities.clients.openbao.consistency import read_own_writes
 from deploy.openbao import layout
@@ -25,13 +26,17 @@ class BootstrapError(Exception):
 
 @dataclass(frozen=True)
 class Connection:
-    """OpenBao's address and credentials. A client certificate is required. The token is never printed."""
+    """OpenBao's address and credentials. A client certificate is required. The token is never printed.
+
+    server_name  the name to expect in OpenBao's certificate, if `url` is the address of a tunnel
+    """
 
     url: str
     verify: str
     cert: tuple[str, str]
     token: str
     namespace: str | None = None
+    server_name: str | None = None
 
     def __repr__(self) -> str:
         return f"Connection({self.url})"
@@ -41,6 +46,10 @@ class Connection:
         session = requests.Session()
         session.trust_env = False
         session.verify, session.cert = self.verify, self.cert
+        if self.server_name:
+            adapter = HTTPAdapter()
+            adapter.init_poolmanager(1, 1, server_hostname=self.server_name)
+            session.mount(self.url, adapter)
         read_own_writes(session)
         return hvac.Client(
             url=self.url,

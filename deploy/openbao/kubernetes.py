@@ -1,14 +1,17 @@
-"""The bootstrap's access to the management cluster: a plane, its MariaDB, and tenant stores.
+"""The bootstrap's access to the management cluster: a ControlPlane, its MariaDB, stores, and a tunnel to OpenBao.
 
-It runs kubectl with an explicit kubeconfig, so every authentication method works.
+It runs kubectl, so every authentication method works.
 """
 
 from __future__ import annotations
 
 import base64
 import json
+import re
 import subprocess
-from collections.abc import Sequence
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
@@ -17,13 +20,14 @@ from workflows.api.controlplane import ControlPlane
 from workflows.delivery.database_connections import Tenant, ca_secret_name, managed_database, tenant_of
 
 Object = dict[str, Any]
+_SECONDS = 60
 
 
 @dataclass(frozen=True)
 class Cluster:
-    """A cluster by its kubeconfig. Without `context`, the kubeconfig's current context is used."""
+    """A cluster by its kubeconfig. Without `kubeconfig` or `context`, kubectl uses its defaults."""
 
-    kubeconfig: str
+    kubeconfig: str | None
     kubectl: str = "kubectl"
     context: str | None = None
 
@@ -37,17 +41,43 @@ class Cluster:
         flags = ("--server-side", "--force-conflicts", "--field-manager=c5c3-openbao-bootstrap", "-f", "-")
         self._run("apply", *flags, stdin=text)
 
+    @contextmanager
+    def port_forward(self, namespace: str, service: str, port: int) -> Iterator[int]:
+        """Yields a port on 127.0.0.1 that leads to a pod of the Service."""
+        argv = self._argv("port-forward", "-n", namespace, f"service/{service}", f":{port}", "--address=127.0.0.1")
+        with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as kubectl:
+            try:
+                yield _local_port(kubectl)
+            finally:
+                kubectl.kill()
+
+    def _argv(self, *args: str) -> list[str]:
+        options = {"kubeconfig": self.kubeconfig, "context": self.context}
+        return [self.kubectl, *args, *(f"--{name}={value}" for name, value in options.items() if value)]
+
     def _run(self, *args: str, stdin: str | None = None) -> str:
-        argv = [self.kubectl, f"--kubeconfig={self.kubeconfig}", "--request-timeout=30s", *args]
-        if self.context:
-            argv.append(f"--context={self.context}")
+        argv = self._argv("--request-timeout=30s", *args)
         try:
-            done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=60, check=False)
+            done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=_SECONDS, check=False)
         except (OSError, subprocess.TimeoutExpired) as error:
             raise BootstrapError(f"{self.kubectl} {args[0]} could not be run: {error}") from None
         if done.returncode:
             raise BootstrapError(f"kubectl {' '.join(args[:3])} failed: {done.stderr.strip()[-500:]}")
         return done.stdout
+
+
+def _local_port(kubectl: subprocess.Popen[str]) -> int:
+    """Waits until `kubectl port-forward` prints the port that it has chosen."""
+    timer = threading.Timer(_SECONDS, kubectl.kill)
+    timer.start()
+    line = "it did not respond"
+    try:
+        for line in kubectl.stdout or ():
+            if forwarding := re.match(r"Forwarding from 127\.0\.0\.1:(\d+)", line):
+                return int(forwarding[1])
+    finally:
+        timer.cancel()
+    raise BootstrapError(f"kubectl port-forward failed: {line.strip()}")
 
 
 def tenant(

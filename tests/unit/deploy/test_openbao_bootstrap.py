@@ -16,7 +16,7 @@ import requests
 from deploy.local.part import Stack
 from deploy.local.parts import openbao as part
 from deploy.local.ports import is_free
-from deploy.openbao.__main__ import parser, run
+from deploy.openbao.__main__ import main, parser, run
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.layout import keystone_role
 from workflows.delivery.database_connections import Tenant
@@ -210,6 +210,24 @@ def test_wrong_token_gives_a_one_line_error_without_the_token(connection: Connec
     ) as caught:
         Bootstrap(wrong).secret_engines()
     assert "s.wrongtoken" not in str(caught.value)
+
+
+def test_certificate_is_verified_for_the_server_name_instead_of_the_address(connection: Connection) -> None:
+    Bootstrap(replace(connection, server_name=part.SERVICE_NAME)).secret_engines()
+    with pytest.raises(BootstrapError, match="CERTIFICATE_VERIFY_FAILED"):
+        Bootstrap(replace(connection, server_name="other.example.com")).secret_engines()
+
+
+def test_port_forward_rejects_a_url_that_names_no_service(empty: Connection, tmp_path: Path) -> None:
+    (token := tmp_path / "token").write_text(empty.token)
+    with pytest.raises(BootstrapError, match="--url must have the form"):
+        command(empty, token, "all", "--port-forward", "--kubectl=false")
+
+
+def test_client_certificate_is_required_from_files_or_a_secret(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        main(["all", "--url=https://b", "--token-file=-", "--ca=ca.crt"])
+    assert "without --tls-secret: --cert, --key" in capsys.readouterr().err
 
 
 def test_unreachable_server_gives_a_one_line_error(connection: Connection, tmp_path: Path) -> None:

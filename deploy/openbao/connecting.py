@@ -1,0 +1,99 @@
+"""The options for reaching OpenBao: its client certificate from files or from a Secret, and a tunnel to its Service."""
+
+from __future__ import annotations
+
+import argparse
+import base64
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from activities.clients import saved
+from activities.clients.keyfile import nameless
+from deploy.openbao.bootstrap import BootstrapError, Connection
+from deploy.openbao.kubernetes import Cluster
+
+_SECRET_KEYS = {"ca": "ca.crt", "cert": "tls.crt", "key": "tls.key"}
+"""The key of a TLS Secret that can replace each option."""
+
+
+def add_options(step: argparse.ArgumentParser) -> None:
+    step.add_argument(
+        "--token-file", required=True, metavar="FILE", help="OpenBao token file, or - for standard input."
+    )
+    step.add_argument(
+        "--tls-secret",
+        type=_secret_reference,
+        metavar="NAMESPACE/NAME",
+        help="A Secret whose ca.crt, tls.crt and tls.key are the defaults for the next three options.",
+    )
+    step.add_argument("--ca", metavar="FILE", help="CA certificate for verifying OpenBao.")
+    step.add_argument("--cert", metavar="FILE", help="Client certificate.")
+    step.add_argument("--key", metavar="FILE", help="Private key of the client certificate.")
+    step.add_argument(
+        "--port-forward", action="store_true", help="Reach the Service in --url through `kubectl port-forward`."
+    )
+    step.add_argument(
+        "--tls-server-name", metavar="NAME", help="The name in OpenBao's certificate, if it is not the host in --url."
+    )
+
+
+def missing_options(options: argparse.Namespace) -> list[str]:
+    if "tls_secret" not in options or options.tls_secret:
+        return []
+    return [f"--{option}" for option in _SECRET_KEYS if not getattr(options, option)]
+
+
+@contextmanager
+def connection(options: argparse.Namespace, cluster: Cluster) -> Iterator[Connection]:
+    """Yields a connection that works until the end of the block."""
+    with ExitStack() as cleanup:
+        ca, cert, key = _tls_files(options, cluster, cleanup)
+        token = read(options.token_file)
+        url, server_name = options.url, options.tls_server_name
+        if options.port_forward:
+            port = cleanup.enter_context(cluster.port_forward(*_service(url)))
+            server_name = server_name or urlsplit(url).hostname
+            url = urlsplit(url)._replace(netloc=f"127.0.0.1:{port}").geturl()
+        yield Connection(url, ca, (cert, key), token, options.openbao_namespace, server_name)
+
+
+def read(file: str, parse: Callable[[bytes], str] = saved.token) -> str:
+    try:
+        return parse(saved.read_stream(sys.stdin.buffer, "standard input") if file == "-" else saved.read(file))
+    except saved.Unreadable as error:
+        raise BootstrapError(f"{'standard input' if file == '-' else file} {error}") from None
+    except OSError as error:
+        raise BootstrapError(f"{error.filename} cannot be read: {error.strerror}") from None
+
+
+def _tls_files(options: argparse.Namespace, cluster: Cluster, cleanup: ExitStack) -> Iterator[str]:
+    """Yields the paths of the CA, the certificate and the key. The values of a Secret stay in memory."""
+    data = cluster.get("secrets", *options.tls_secret).get("data", {}) if options.tls_secret else {}
+    for option, key in _SECRET_KEYS.items():
+        if file := getattr(options, option):
+            if Path(file).is_file():
+                read(file, lambda _content: "")  # checks the size, because OpenSSL reads the file without a limit
+            yield file
+        elif data.get(key):
+            yield cleanup.enter_context(nameless(base64.b64decode(data[key])))
+        else:
+            raise BootstrapError(f"Secret {'/'.join(options.tls_secret)} has no {key}: specify --{option} FILE")
+
+
+def _service(url: str) -> tuple[str, str, int]:
+    """Returns the namespace, name and port of the Service in a URL."""
+    parts = urlsplit(url)
+    match (parts.hostname or "").split("."):
+        case [name, namespace] | [name, namespace, "svc", *_] if parts.scheme == "https":
+            return namespace, name, parts.port or 443
+    raise BootstrapError("with --port-forward, --url must have the form https://SERVICE.NAMESPACE.svc:PORT")
+
+
+def _secret_reference(text: str) -> tuple[str, str]:
+    namespace, _, name = text.strip().partition("/")
+    if not (namespace[:1].isalnum() and name[:1].isalnum()) or "/" in name:
+        raise argparse.ArgumentTypeError(f"{text!r} is not NAMESPACE/NAME, as in cert-manager/openbao-setup")
+    return namespace, name
