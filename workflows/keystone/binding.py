@@ -16,7 +16,7 @@ NO_LOGINS = (
     "ordered users and credentials cannot access any project, because K-ORC lacks RoleAssignment and so cannot grant"
     " roles"
 )
-NEEDED_KORC = "K-ORC v3.0-pre1 or newer"
+NEEDED_KORC = "a K-ORC with the RoleAssignment CRD (see docs/how-to/install.md)"
 UNSERVED = (
     f"cannot be assigned: the management cluster has no RoleAssignment CRD ({KORC_GROUP}/v1alpha1). Install a K-ORC"
     " version that includes this CRD"

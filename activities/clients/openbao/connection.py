@@ -48,6 +48,10 @@ _NO_REVIEW = (
     " reviewer token has expired. Renew that token with `c5c3-orders openbao setup-auth --kubernetes-host URL"
     f" --kubernetes-ca FILE --reviewer-token-file FILE {LOGIN_OPTIONS}`. "
 )
+_OTHER_AUDIENCE = (
+    "The role requires a different audience. Set the chart value worker.openBaoTokenAudience to the role's audience, or"
+    " without Helm, point C5C3_SERVICE_ACCOUNT_TOKEN_FILE to a token for that audience. "
+)
 _OLD_POLICY = (
     "Policy c5c3-operator in OpenBao does not allow the operator to check schema ownership in MariaDB: rerun"
     f" `c5c3-orders openbao setup-policies {LOGIN_OPTIONS}`. "
@@ -112,7 +116,8 @@ class OpenBaoConnection:
             if error.status != 403:
                 raise
             role = f"OpenBao's role {ROLE} must accept the worker's token{_describe_token(self._jwt)}. "
-            raise OpenBaoError(f"{role}{_NO_REVIEW}{error}", error.status, transient=True) from None
+            advice = _OTHER_AUDIENCE if "invalid audience" in str(error) else _NO_REVIEW
+            raise OpenBaoError(f"{role}{advice}{error}", error.status, transient=True) from None
         token = (answer.get("auth") or {}).get("client_token")
         if not isinstance(token, str) or not token:
             raise OpenBaoError(f"OpenBao returned no token for POST auth/{mount}/login", transient=False)

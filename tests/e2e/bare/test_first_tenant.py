@@ -274,7 +274,7 @@ async def test_readmes_trial_names_a_korc_without_roles_and_works_twice_with_a_n
             assert "were deleted" in selftest
             for output in (run.output, await shell.run("c5c3-orders doctor"), selftest):
                 assert "ordered users and credentials cannot access any project" in output
-                assert "K-ORC v3.0-pre1" in output
+                assert "K-ORC with the RoleAssignment CRD" in output
 
         async with person.running() as run:
             await run.ready()

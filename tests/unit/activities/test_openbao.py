@@ -328,6 +328,14 @@ async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
     assert f"GET {ROLE}" not in server.calls
 
 
+async def test_wrong_audience_names_the_chart_value(server: ScriptedOpenBao, client: OpenBao) -> None:
+    denial = "invalid audience (aud) claim: audience claim does not match any expected audience"
+    server.answer(f"POST {LOGIN}", 403, {"errors": [denial]})
+    text = str(await refusal(client, server))
+    assert "worker.openBaoTokenAudience" in text
+    assert "reviewer" not in text
+
+
 @pytest.mark.row("B02")
 async def test_errors_name_the_setup_scripts_and_redact_our_tokens(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.answer(f"POST {LOGIN}", 403, {"errors": [f"permission denied for {JWT}"]})

@@ -51,7 +51,7 @@ def test_korc_without_roles_has_its_own_warning_and_the_unneeded_systems_share_o
     print_report(Console(width=200), diagnosis)
     roles, remedy, optional, _, counts = capsys.readouterr().out.splitlines()
     assert "ordered users and credentials cannot access any project" in roles
-    assert "v3.0-pre1" in remedy
+    assert "K-ORC with the RoleAssignment CRD" in remedy
     assert "(no order needs them): External Secrets, cert-manager, mariadb-operator, RabbitMQ" in optional
     assert counts.startswith("0 fail, 2 warn")
 
