@@ -9,7 +9,6 @@ from __future__ import annotations
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests.service import Service, orders
 from workflows.api.secret import secret_name
-from workflows.mariadbdatabase.users import can_be_granted
 
 # The format Env delivers each of these options of keystoneauth as `OS_<OPTION>`.
 _KEYSTONE = ("AUTH_TYPE", "AUTH_URL")
@@ -17,6 +16,7 @@ _APPLICATION_CREDENTIAL = ("APPLICATION_CREDENTIAL_ID", "APPLICATION_CREDENTIAL_
 _PASSWORD = ("USERNAME", "PASSWORD", "USER_DOMAIN_NAME")
 _PROJECT = ("PROJECT_NAME", "PROJECT_DOMAIN_NAME")
 _ENDPOINT = ("INTERFACE", "REGION_NAME")
+_LONGEST_SCHEMA = 64
 
 
 def warnings(service: Service) -> list[str]:
@@ -34,10 +34,10 @@ def warnings(service: Service) -> list[str]:
         found.append(f"{subject} needs RabbitMQ. Add --vhost, unless you configure messaging yourself")
     # If a schema's name fits, so do the names of its order and its volume.
     for schema in (order.replace("-", "_") for order in service.database_orders):
-        if not can_be_granted(schema):
+        if len(schema) + schema.count("_") > _LONGEST_SCHEMA:
             found.append(
-                f"the schema name {schema} is too long, because MariaDB allows 64 characters and each _ counts twice."
-                " Use a shorter service name"
+                f"the schema name {schema} is too long, because MariaDB allows {_LONGEST_SCHEMA} characters and each _"
+                " counts twice. Use a shorter service name"
             )
     return found
 
