@@ -181,7 +181,8 @@ PROVE = (
     Phase(
         "outages",
         (
-            "e2e/tools/test_audit.py",
+            *_files("e2e/tools", "six_services", "audit"),
+            "e2e/outages/test_nova.py",
             *_files("e2e/outages", "slow_requests", "replicated_mariadb", "broker_tls", "audit", "keystone_rules"),
             "e2e/outages",
             "e2e/stack",

@@ -9,8 +9,9 @@ import pytest
 
 from deploy.local import processes
 from deploy.local.demo.orders import PROJECT, TENANT
-from deploy.local.parts import keystone, kubelet
+from deploy.local.parts import kubelet
 from deploy.local.provide import venvs
+from tests.support.stack.api_servers import set_region
 from tests.support.stack.people import editor
 from tests.support.stack.samples import placed
 from tests.support.stack.shell import Shell
@@ -48,7 +49,7 @@ class Owner:
         await self.run(f"{new} | sed s/Retain/Delete/ > orders.yaml", f"{new} --env > pod.yaml")
         try:
             await self.run("kubectl apply -f orders.yaml", "c5c3-orders wait -f orders.yaml --timeout 2m")
-            await self._set_region(name)
+            await set_region(self.stage, name)
             yield
         finally:
             await self.run("kubectl delete -f orders.yaml")
@@ -63,13 +64,6 @@ class Owner:
             yield
         finally:
             await processes.end(self.stage.stack, kubelet.POD)
-
-    async def _set_region(self, name):
-        """K-ORC 2.6 cannot set it."""
-        api = self.stage.keystone
-        (service,) = await api.services(name=name)
-        (endpoint,) = await api.endpoints(service["id"])
-        await api.request("PATCH", f"/endpoints/{endpoint['id']}", {"endpoint": {"region_id": keystone.REGION}})
 
 
 @pytest.fixture
