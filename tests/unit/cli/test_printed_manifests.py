@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 import yaml
 from click.testing import CliRunner
@@ -10,8 +12,10 @@ from deploy.local.demo.placement import NEW_SERVICE
 from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support.deploy.helm import PRODUCT
+from tests.support.pages import commands_under
 from worker.cli.__main__ import main
 from worker.cli.manifests import printing
+from worker.cli.manifests.service_types import settings_for
 
 TEAM = "new team books --plane my-cloud/mine"
 WITHOUT_URL = "new service glance --type image --plane my-cloud/mine"
@@ -185,6 +189,75 @@ def test_database_and_vhost_default_to_the_services_plane_and_the_usual_section(
     words = f"{SERVICE} --database --vhost"
     assert [each["spec"]["controlPlaneRef"]["name"] for each in printed(words)[0].values()] == ["mine"] * 3
     assert printed_pod(words)[0]["OS_DATABASE__CONNECTION"] == {"name": "glance-db-credentials", "key": "url"}
+
+
+def new_service(name, service_type, options="--database --vhost"):
+    return f"new service {name} -n books --type {service_type} --plane a/b --url https://example.com {options}"
+
+
+def test_nova_gets_three_schemas_each_with_its_variable_and_its_ca():
+    words = new_service("nova", "compute")
+    objects, warnings = printed(words)
+    variables, mounts = printed_pod(words)
+    assert (len(objects), warnings) == (5, "")
+    for order, variable in (
+        ("nova-db", "OS_DATABASE__CONNECTION"),
+        ("nova-api-db", "OS_API_DATABASE__CONNECTION"),
+        ("nova-cell0-db", "CELL0_URL"),
+    ):
+        spec = objects[f"MariaDBDatabase/{order}"]["spec"]
+        assert "databaseName" not in spec
+        assert variables[variable] == {"name": f"{order}-credentials", "key": "url"}
+        assert mounts[spec["secret"]["caFile"].removesuffix("/ca.crt")] == f"{order}-credentials"
+
+
+@pytest.mark.parametrize("alias", ["volumev3", "volume", "block-store"])
+def test_alias_gets_the_settings_of_its_type_and_stays_in_the_catalog(alias):
+    words = new_service("cinder", alias)
+    official, _ = printed_pod(new_service("cinder", "block-storage"))
+    assert printed_pod(words)[0] == official | {"OS_KEYSTONE_AUTHTOKEN__SERVICE_TYPE": alias}
+    assert printed(words)[0]["KeystoneService/cinder"]["spec"]["catalog"]["serviceType"] == alias
+
+
+@pytest.mark.parametrize(
+    ("credential_type", "options"),
+    [
+        ("ApplicationCredential", {"APPLICATION_CREDENTIAL_ID", "APPLICATION_CREDENTIAL_SECRET"}),
+        ("Password", {"USERNAME", "PASSWORD", "USER_DOMAIN_NAME", "PROJECT_NAME", "PROJECT_DOMAIN_NAME"}),
+    ],
+)
+@pytest.mark.parametrize(("type_", "section"), [("compute", "PLACEMENT"), ("volumev3", "GLANCE"), ("network", "NOVA")])
+def test_client_section_has_the_account_its_ca_and_its_region(type_, section, credential_type, options):
+    variables, _ = printed_pod(new_service("api", type_, f"--credential-type {credential_type}"))
+    assert options_of(section, variables) == options | {"AUTH_TYPE", "AUTH_URL", "CAFILE", "REGION_NAME"}
+
+
+@pytest.mark.parametrize(
+    ("type_", "options", "missing"),
+    [
+        ("compute", "", ["--database", "--vhost"]),
+        ("volumev3", "--database", ["--vhost"]),
+        ("network", "--vhost", ["--database"]),
+        ("key-manager", "--database", []),
+        ("my-own", "", []),
+    ],
+)
+def test_service_gets_a_warning_for_each_option_that_it_cannot_run_without(type_, options, missing):
+    assert re.findall(r"Add (--\w+)", printed(new_service("api", type_, options))[1]) == missing
+
+
+@pytest.mark.parametrize(("name", "too_long"), [("n" * 53, False), ("n" * 54, True), ("n-" + "n" * 51, True)])
+def test_name_that_makes_a_schema_too_long_gets_a_warning(name, too_long):
+    assert ("_cell0_db is too long" in printed(new_service(name, "compute"))[1]) is too_long
+
+
+def test_manual_shows_the_scripts_that_the_service_tests_run():
+    page, nova = ROOT / "docs/how-to/openstack-services.md", settings_for("compute")
+    shown = [tuple(text.replace("\\\n  ", "").splitlines()) for text in commands_under(page, "Nova")]
+    assert shown == [nova.migrate, nova.before_start]
+    for type_ in ("placement", "image", "key-manager", "block-storage", "network"):
+        (command,) = settings_for(type_).migrate
+        assert f"`{command}`" in page.read_text()
 
 
 def test_each_ca_file_is_in_the_folder_where_its_secret_is_mounted():
