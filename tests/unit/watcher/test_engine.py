@@ -9,6 +9,7 @@ import logging
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -333,6 +334,12 @@ async def test_target_cluster_counts_as_silent_only_while_none_of_its_watches_wo
             fail(*every_kind)
             await until(lambda: rig.engine.silent_clusters(2) == ["edge-1"])
             assert rig.engine.silent_clusters(3600) == []
+
+
+@clock.virtual
+async def test_target_cluster_is_not_silent_while_its_first_lists_are_pending(rig: Rig) -> None:
+    rig.engine.streams.append(Mock(cluster=SimpleNamespace(name="edge-1"), served=None, trouble="", age=1))
+    assert rig.engine.silent_clusters(90) == []
 
 
 @clock.virtual
