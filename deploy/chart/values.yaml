@@ -174,7 +174,7 @@ audit:
     # Resource limits for the audit container.
     limits: {cpu: "1", memory: 1Gi}
   # Additional environment variables for the audit container. To also audit OpenBao, set `BAO_ADDR` and `BAO_TOKEN`, and
-  # point `BAO_CLIENT_CERT` and `BAO_CLIENT_KEY` to a mounted client certificate.
+  # point `BAO_CACERT`, `BAO_CLIENT_CERT` and `BAO_CLIENT_KEY` to mounted files (see docs/how-to/audit.md).
   extraEnv: []
   # Additional volumes for the audit pods, such as a ConfigMap with a CA bundle.
   extraVolumes: []
