@@ -151,6 +151,8 @@ PROGRAMS = {
     "temporal-ui": Program("temporal", "github.com/temporalio/ui-server/v2/cmd/server", packages=50),
     # No part of the stack: a test of our traces sends them to it.
     "collector": Program("collector", "./", packages=556),
+    # Not part of the stack: the pod tests let it restart a workload.
+    "reloader": Program("reloader", "github.com/stakater/Reloader", packages=600),
     "helm": Program(
         "helm",
         "helm.sh/helm/v3/cmd/helm",
@@ -165,7 +167,8 @@ PROGRAMS = {
     ),
 }
 OF_A_CLUSTERED_STACK = tuple(name for name, program in PROGRAMS.items() if program.module == "temporal")
-OF_THE_STACK = tuple(name for name in PROGRAMS if name not in ("collector", "helm", *OF_A_CLUSTERED_STACK))
+_OF_THE_TESTS = ("collector", "reloader", "helm")
+OF_THE_STACK = tuple(name for name in PROGRAMS if name not in (*_OF_THE_TESTS, *OF_A_CLUSTERED_STACK))
 
 
 def key(program: Program, modules: Path = MODULES) -> str:

@@ -1,0 +1,71 @@
+"""The life of one installation under the Pod Security level `restricted`.
+
+The files run in the order of their numbers, on one cluster. Each installs or upgrades the release that it needs.
+"""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.pods import optional
+from tests.pods.cluster import HOW_TO, KUBECTL, PLANE, order, started
+from tests.support.deploy.helm import NAMESPACE
+from tests.support.pages import blocks, commands_under
+
+PROJECTS = 20
+
+
+@pytest.fixture(scope="session")
+async def cluster(helm):
+    """One pod, a ControlPlane, and a tenant who has the role `edit` and some orders."""
+    cluster = await started(helm)
+    cluster.sh(f"""
+        kubectl create namespace {NAMESPACE}
+        kubectl label namespace {NAMESPACE} pod-security.kubernetes.io/enforce=restricted
+    """)
+    cluster.install({})
+    cluster.sh("".join(commands_under(HOW_TO / "install.md", "Connect your Keystone")))
+    cluster.sh("""
+        kubectl label namespace books pod-security.kubernetes.io/enforce=restricted
+        kubectl -n books create rolebinding tenant --clusterrole=edit --user=tenant
+    """)
+    projects = "".join(json.dumps(order("KeystoneProject", f"shelf-{number}", PLANE)) for number in range(PROJECTS))
+    cluster.sh("kubectl create -f -", as_tenant=True, stdin=projects)
+    cluster.sh(f"c5c3-orders new team books --plane {PLANE} | kubectl apply -f -", as_tenant=True)
+    cluster.sh("c5c3-orders wait -n books --timeout 5m", as_tenant=True)
+    return cluster
+
+
+@pytest.fixture(scope="session")
+async def first_database(cluster):
+    """Follows first-database.md word for word, from an installation with one pod. Returns what the commands print."""
+    await optional.start(cluster)
+    cluster.install({"standalone": {"takeOver": True}})
+    page = HOW_TO / "first-database.md"
+    (values,) = blocks(page, "yaml")
+    cluster.sh("cat > values.yaml", stdin=values.text)
+    create_objects, *rest = (block.text for block in blocks(page, "sh"))
+    cluster.sh(create_objects)
+    await optional.describe_servers(cluster.stack)
+    return cluster.sh("".join(rest))
+
+
+@pytest.fixture(scope="session")
+def services(cluster, first_database):
+    """Also lets the tenant order services and vhosts."""
+    cluster.sh("".join(commands_under(HOW_TO / "databases-and-vhosts.md", "Vhosts")))
+    cluster.sh(f"""
+        c5c3-orders plane assign {PLANE} --allow-services books
+        kubectl -n books create rolebinding services --clusterrole=c5c3-orders-services-edit --user=tenant
+    """)
+
+
+@pytest.fixture(scope="session")
+def temporal_tls(cluster, first_database):
+    """The Secrets that `optional.VALUES` names."""
+    cluster.sh(f"""
+        {KUBECTL} create secret generic temporal-ca --from-file=temporal/ca.crt
+        {KUBECTL} create secret tls temporal-client --cert temporal/client.crt --key temporal/client.key
+    """)
