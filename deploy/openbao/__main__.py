@@ -73,7 +73,9 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
                 help="The namespace of that ServiceAccount. Default: %(default)s.",
             )
         if name.endswith("-tenant"):
-            step.add_argument("namespace", help="Namespace of the ControlPlane, or the namespace for the new store.")
+            step.add_argument(
+                "namespace", type=_namespace, help="Namespace of the ControlPlane, or the namespace for the new store."
+            )
         step.add_argument(
             "--kubeconfig", metavar="FILE", help="Management cluster kubeconfig. Default: as for kubectl."
         )
@@ -91,6 +93,12 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
                 " Repeat for each pod, in pod order.",
             )
     return top
+
+
+def _namespace(text: str) -> str:
+    if "/" in text:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a namespace. Separate NAMESPACE and PLANE with a space")
+    return text
 
 
 def run(options: argparse.Namespace) -> None:
@@ -137,7 +145,9 @@ def _reviewer(options: argparse.Namespace) -> Reviewer:
     if not options.kubernetes_ca:
         return Reviewer(options.kubernetes_host)
     ca = connecting.read(options.kubernetes_ca, lambda content: saved.pem(content).decode())
-    return Reviewer(options.kubernetes_host, ca, connecting.read(options.reviewer_token_file))
+    return Reviewer(
+        options.kubernetes_host, ca, connecting.read_token(options.reviewer_token_file, "--reviewer-token-file")
+    )
 
 
 def main(argv: Sequence[str] | None = None, prog: str = PROGRAM) -> int:

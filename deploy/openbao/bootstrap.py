@@ -211,8 +211,10 @@ class Bootstrap:
         try:
             return call()
         except hvac.exceptions.VaultError as error:
+            is_denied = isinstance(error, hvac.exceptions.Forbidden)
+            advice = ". Check that --token-file contains a valid administrator token" if is_denied else ""
             raise BootstrapError(
-                f"OpenBao rejected the request for {path}: {'; '.join(error.errors or []) or error}"
+                f"OpenBao rejected the request for {path}: {'; '.join(error.errors or []) or error}{advice}"
             ) from None
         except requests.exceptions.RequestException as error:
             raise BootstrapError(f"OpenBao request for {path} failed: {type(error).__name__}: {error}") from None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import base64
+import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -51,7 +52,7 @@ def connection(options: argparse.Namespace, cluster: Cluster) -> Iterator[Connec
     """Yields a connection that works until the end of the block."""
     with ExitStack() as cleanup:
         ca, cert, key = _tls_files(options, cluster, cleanup)
-        token = read(options.token_file)
+        token = read_token(options.token_file, "--token-file")
         url, server_name = options.url, options.tls_server_name
         if options.port_forward:
             port = cleanup.enter_context(cluster.port_forward(*_service(url)))
@@ -60,7 +61,14 @@ def connection(options: argparse.Namespace, cluster: Cluster) -> Iterator[Connec
         yield Connection(url, ca, (cert, key), token, options.openbao_namespace, server_name)
 
 
-def read(file: str, parse: Callable[[bytes], str] = saved.token) -> str:
+def read_token(file: str, option: str) -> str:
+    if file != "-" and "/" not in file and not os.path.exists(file):
+        # The value is not repeated, because it may be the token itself.
+        raise BootstrapError(f"the file in {option} does not exist. Pass the name of a file, not the token itself")
+    return read(file, saved.token)
+
+
+def read(file: str, parse: Callable[[bytes], str]) -> str:
     try:
         return parse(saved.read_stream(sys.stdin.buffer, "standard input") if file == "-" else saved.read(file))
     except saved.Unreadable as error:

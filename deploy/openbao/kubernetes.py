@@ -62,7 +62,7 @@ class Cluster:
         except (OSError, subprocess.TimeoutExpired) as error:
             raise BootstrapError(f"{self.kubectl} {args[0]} could not be run: {error}") from None
         if done.returncode:
-            raise BootstrapError(f"kubectl {' '.join(args[:3])} failed: {done.stderr.strip()[-500:]}")
+            raise BootstrapError(f"kubectl {' '.join(args[:5])} failed: {done.stderr.strip()[-500:]}")
         return done.stdout
 
 

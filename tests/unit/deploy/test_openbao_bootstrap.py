@@ -230,6 +230,14 @@ def test_client_certificate_is_required_from_files_or_a_secret(capsys: pytest.Ca
     assert "without --tls-secret: --cert, --key" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("options", ["--token s.secret", "--token-file " + "secret" * 200])
+def test_token_in_place_of_its_file_is_not_printed(options: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["all", "--url=https://b", "--ca=c", "--cert=c", "--key=k", *options.split()]) == 1
+    error = capsys.readouterr().err
+    assert "--token-file does not exist" in error
+    assert "secret" not in error
+
+
 def test_unreachable_server_gives_a_one_line_error(connection: Connection, tmp_path: Path) -> None:
     nowhere = Connection("https://127.0.0.1:1", connection.verify, connection.cert, "x")
     with pytest.raises(BootstrapError, match="request for sys/mounts failed"):
