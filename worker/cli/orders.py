@@ -39,7 +39,10 @@ _SIGNAL_DELAY = timedelta(seconds=20)
 _USUAL_TURN = timedelta(minutes=1) + _SIGNAL_DELAY
 """Within this time of its creation, an order that refers to others has its run, unless the worker is very busy."""
 _LONGEST_TURN = timedelta(seconds=TURN_SECONDS) + _SIGNAL_DELAY
-_NOT_SERVED = f"no operator has reported a status; add its namespace to the managed namespaces ({settings.SERVE})"
+_NOT_SERVED = (
+    "no operator has reported a status; if this persists, add its namespace to the managed namespaces"
+    f" ({settings.SERVE})"
+)
 TARGETS = "registered target clusters"
 EVERYWHERE: tuple[str | None, ...] = (None,)
 """All namespaces of a cluster, which one list without a namespace covers."""

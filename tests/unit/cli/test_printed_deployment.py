@@ -95,3 +95,16 @@ def test_unusable_options_are_rejected_with_their_cause(words, cause):
     result = run(words)
     assert (result.exit_code, result.stdout) == (2, "")
     assert cause in " ".join(result.stderr.split())
+
+
+@pytest.mark.parametrize(
+    ("options", "warning"),
+    [
+        ("--type nova --url http://api.books.svc:8774", "Use --type compute"),
+        ("--type placement --url https://api.books.svc", "offers only HTTP"),
+    ],
+)
+def test_likely_mistake_gets_one_warning(options, warning):
+    result = run(f"api --database {DEPLOYMENT} {options}")
+    assert (result.exit_code, result.stderr.count("warning:")) == (0, 1)
+    assert warning in " ".join(result.stderr.split())

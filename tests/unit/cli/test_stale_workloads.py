@@ -117,7 +117,7 @@ async def test_deployment_is_named_once_with_the_deadline_of_its_oldest_containe
 
 async def test_database_credential_has_expired_two_days_after_the_container_started():
     (warning,) = await warnings(database(), pod(-49))
-    assert warning.text.endswith("no longer works")
+    assert "That credential no longer works." in warning.text
 
 
 @pytest.mark.parametrize(

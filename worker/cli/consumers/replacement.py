@@ -62,13 +62,13 @@ def _of_lease(order: Order, kind: OrderKind, issued: datetime, started: datetime
         return _until(started + duration, ", and `rotate --now` may have revoked it already")
     if order.created and started < order.created:
         return _until(started + duration, ", and was revoked already if an earlier order of this name was deleted")
-    return _until(started + duration)
+    return _until(started + duration, ", or up to a day earlier if it was already old when the container started")
 
 
 def _until(time: datetime | None, remark: str = "") -> Deadline:
     if time is None or time <= datetime.now(UTC):
         return _ENDED
-    return Deadline(time, f"stops working by {dated(time)} at the latest{remark}")
+    return Deadline(time, f"stops working by {dated(time)}{remark}")
 
 
 def _application_credential(order: Order) -> CredentialStatus:

@@ -97,7 +97,8 @@ def _describe(reach: Reach, order: Order, consumer: Consumer) -> StaleWorkload:
         expires=deadline.at,
         message=(
             f"{owner.kind} {order.namespace}/{owner.name} still uses a replaced credential from Secret"
-            f" {consumer.secret}. That credential {deadline.text}"
+            f" {consumer.secret}. That credential {deadline.text}. Restart the workload, unless Reloader or"
+            " another tool is already doing so"
         ),
         remedy=_restart(owner, order.namespace, reach.settings.cluster_options),
     )

@@ -263,7 +263,8 @@ def _team(
             type=_service_type,
             required=True,
             metavar="TYPE",
-            help="The service type in the catalog, such as image.",
+            help="The service type in the catalog. The types placement, image, key-manager, compute, block-storage and"
+            " network also get their own settings and a migration Job.",
         ),
         Option(["--url"], type=_endpoint_url, required=True, multiple=True, metavar="URL", help="The public endpoint."),
         *_PLANE_AND_NAMESPACE,
@@ -298,7 +299,7 @@ def _team(
         Option(
             ["--deployment", "as_deployment"],
             is_flag=True,
-            help="Print a Deployment, a Service and a migration Job instead of the orders.",
+            help="Print a Deployment, its Service and any migration Job instead of the orders.",
         ),
         Option(["--image"], type=_image, metavar="IMAGE", help="The service's image. Required with --deployment."),
         Option(
@@ -374,4 +375,6 @@ def _deployment(
         raise click.UsageError(f"--deployment needs --port, because the type {service.service_type} has no usual port.")
     if service.name[0].isdigit():
         raise click.UsageError("With --deployment, NAME must start with a letter, because it also names a Service.")
+    for warning in deployment.warnings(service):
+        complain(f"warning: {warning}")
     return deployment.manifests(service, deployment.Server(image=image, command=command, port=port, replicas=replicas))

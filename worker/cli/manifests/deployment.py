@@ -15,7 +15,6 @@ from urllib.parse import urlsplit
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests import pod
 from worker.cli.manifests.service import Service
-from worker.cli.manifests.service_types import settings_for
 
 _USER_ID = 42424
 """`runAsNonRoot` rejects an image whose user is root or a name, so the pod has to choose a number."""
@@ -36,19 +35,25 @@ class Server:
 
 def default_port(service: Service) -> int | None:
     """Returns the container's most likely port, of those that a user other than root can bind."""
-    candidates = (_cluster_port(service), settings_for(service.service_type).port, urlsplit(service.url).port)
+    candidates = (_cluster_port(service), service.settings.port, urlsplit(service.url).port)
     return next((port for port in candidates if port and port >= 1024), None)
+
+
+def warnings(service: Service) -> list[str]:
+    if urlsplit(service.url).scheme == "https" and _names_service(service):
+        return ["--url uses https, but the printed Service offers only HTTP. Use http://, or the URL of an Ingress"]
+    return []
 
 
 def manifests(service: Service, server: Server) -> list[Object]:
     printed = [_deployment(service, server), _cluster_service(service, server)]
-    if service.has_database and settings_for(service.service_type).migrate:
+    if service.has_database and service.settings.migrate:
         printed.append(_migration(service, server))
     return printed
 
 
 def _deployment(service: Service, server: Server) -> Object:
-    settings = settings_for(service.service_type)
+    settings = service.settings
     spec = _pod_spec(service, server)
     (container,) = spec["containers"]
     if service.has_database and settings.before_start:
@@ -89,7 +94,7 @@ def _cluster_service(service: Service, server: Server) -> Object:
 def _migration(service: Service, server: Server) -> Object:
     """Returns a Job, because init containers of several replicas would change the schema at the same time."""
     spec = {**_pod_spec(service, server), "restartPolicy": "OnFailure"}
-    spec["containers"][0]["command"] = _script(settings_for(service.service_type).migrate)
+    spec["containers"][0]["command"] = _script(service.settings.migrate)
     # A Job cannot be edited, so another image needs another name.
     suffix = "-migrate-" + hashlib.sha256(json.dumps(spec).encode()).hexdigest()[:8]
     name = service.name[: _LONGEST_JOB_NAME - len(suffix)] + suffix
@@ -120,10 +125,13 @@ def _pod_spec(service: Service, server: Server) -> Object:
 
 
 def _is_in_cluster(service: Service) -> bool:
+    return urlsplit(service.url).scheme == "http" and _names_service(service)
+
+
+def _names_service(service: Service) -> bool:
     """True if the catalog's URL names the printed Service, and not an Ingress in front of it."""
-    url = urlsplit(service.url)
-    labels = (url.hostname or "").split(".")[:3]
-    return url.scheme == "http" and labels == [service.name, service.namespace, "svc"][: len(labels)]
+    labels = (urlsplit(service.url).hostname or "").split(".")[:3]
+    return labels == [service.name, service.namespace, "svc"][: len(labels)]
 
 
 def _cluster_port(service: Service) -> int | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests.service import Service, orders
+from worker.cli.manifests.service_types import type_of_project
 from workflows.api.secret import secret_name
 
 # The format Env delivers each of these options of keystoneauth as `OS_<OPTION>`.
@@ -23,6 +24,8 @@ def warnings(service: Service) -> list[str]:
     """Returns the reasons why the service would not work as described, without the prefix `warning:`."""
     settings, subject = service.settings, f"a service of type {service.service_type}"
     found = []
+    if meant := type_of_project(service.service_type):
+        found.append(f"{service.service_type} is the name of a service, not its type. Use --type {meant}")
     if settings.trustee and not service.has_password:
         found.append(
             f"{subject} uses trusts, which do not work with application credentials. Add --credential-type Password,"

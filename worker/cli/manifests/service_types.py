@@ -117,3 +117,9 @@ _UNKNOWN = Settings(needs_database=False)
 def settings_for(service_type: str) -> Settings:
     """Returns the settings for an official type, such as `block-storage`, or for an alias, such as `volumev3`."""
     return _SETTINGS.get(ServiceTypes().get_all_types(service_type)[0], _UNKNOWN)
+
+
+def type_of_project(name: str) -> str | None:
+    """Returns the type of a supported service, given the name of its project, such as `compute` for `nova`."""
+    types = ServiceTypes()
+    return next((each for each in _SETTINGS if each != name and types.get_project_name(each) == name), None)
