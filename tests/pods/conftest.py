@@ -56,10 +56,8 @@ async def first_database(cluster):
 def services(cluster, first_database):
     """Also lets the tenant order services and vhosts."""
     cluster.sh("".join(commands_under(HOW_TO / "databases-and-vhosts.md", "Vhosts")))
-    cluster.sh(f"""
-        c5c3-orders plane assign {PLANE} --allow-services books
-        kubectl -n books create rolebinding services --clusterrole=c5c3-orders-services-edit --user=tenant
-    """)
+    allow, _ = commands_under(HOW_TO / "consumers.md", "Deploy an OpenStack service")
+    cluster.sh(allow)
 
 
 @pytest.fixture(scope="session")

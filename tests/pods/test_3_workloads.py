@@ -24,7 +24,8 @@ ROTATE = "c5c3-orders rotate kssvc/placement -n books --timeout 4m"
 
 @pytest.fixture(scope="module")
 def client(cluster, services):
-    cluster.sh("".join(commands_under(HOW_TO / "consumers.md", "Deploy an OpenStack service")), as_tenant=True)
+    _, deploy = commands_under(HOW_TO / "consumers.md", "Deploy an OpenStack service")
+    cluster.sh(deploy, as_tenant=True)
     yield workload.Client(cluster)
     cluster.sh("kubectl delete -f deployment.yaml -f orders.yaml --timeout=5m", as_tenant=True)
 
