@@ -37,4 +37,6 @@ class Screen:
 
     def outcome(self, decision: Decision) -> Outcome:
         """Returns the decision's outcome, with `needs_inspection` set."""
-        return decision.outcome.model_copy(update={"needs_inspection": self.needs_inspection})
+        # The workflow drops the resync of an order without a True condition, unless a step asks for the inspection.
+        stays_in_use = self.inspection is not None and decision.verdict.reason in self.inspection.inspector.despite
+        return decision.outcome.model_copy(update={"needs_inspection": self.needs_inspection or stays_in_use})

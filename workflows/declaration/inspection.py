@@ -7,7 +7,7 @@ read anyway, so any other reconciliation costs nothing more.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
@@ -23,6 +23,7 @@ class Inspector:
     is_probe     True for a child that the inspection has made. Steps would remove it as undeclared, so it is hidden
     has_finding  True for a child on which it has recorded a finding
     spec_hint    describes values in a spec that the system may reject without giving a cause. Empty if there are none
+    despite      the reasons of False conditions that are inspected like True ones, because the resources stay in use
     """
 
     activity: str
@@ -31,6 +32,7 @@ class Inspector:
     is_probe: Callable[[Child], bool]
     has_finding: Callable[[Child], bool]
     spec_hint: Callable[[Mapping[str, Any]], str]
+    despite: Collection[str]
 
 
 @dataclass(frozen=True)

@@ -36,8 +36,8 @@ DUPLICATE_ROLE = "DuplicateRoleAssignment"
 
 ROTATION_REFUSED = "RotationRefused"
 """The reason of a KeystoneUser whose next password Keystone keeps refusing."""
-_KEEPS_PASSWORD = (ROTATION_REFUSED, "SecretStoreNotReady")
-"""The reasons of a KeystoneUser that cannot rotate, but whose current password works."""
+KEEPS_PASSWORD = (ROTATION_REFUSED, "SecretStoreNotReady")
+"""The reasons of a user that cannot rotate, but whose current password works. Any worse problem takes precedence."""
 
 
 class _Referenced(NamedTuple):
@@ -126,19 +126,21 @@ def granted(assignments: Sequence[Body]) -> list[Body]:
     return [order for order in assignments if (order.get("status") or {}).get("roleID")]
 
 
-def check_withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
-    """Returns the False condition `type_` if the user has lost all its ordered roles, and otherwise None.
+def is_withdrawn(assignment: Body) -> bool:
+    """True if a resync has found that the role of this KeystoneRoleAssignment was removed manually in Keystone."""
+    return condition_of(assignment, "AssignmentReady").get("reason") == findings.MISSING
 
-    A role is lost if a resync has found that it was withdrawn by hand in Keystone.
-    """
+
+def check_withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
+    """Returns the False condition `type_` if the user has lost all its ordered roles, and otherwise None."""
     orders = granted(assignments)
     if not orders:
         return None
-    if any(condition_of(order, "AssignmentReady").get("reason") != findings.MISSING for order in orders):
+    if not all(map(is_withdrawn, orders)):
         return None
     message = (
-        f"The user has no role on the project, because KeystoneRoleAssignment {orders[0]['metadata']['name']!r}"
-        f" reports {findings.MISSING}. The order resumes once the role is restored."
+        f"The user has no role on the project, because the role of KeystoneRoleAssignment"
+        f" {orders[0]['metadata']['name']!r} is missing in Keystone. The order resumes once that assignment is Ready."
     )
     return not_ready(type_, NO_ROLE, message, REFRESH_SECONDS)
 
@@ -199,7 +201,7 @@ def _why_not_ready(order: Body, type_: str, *, by_name: bool) -> str:
 def _is_usable(order: Body, condition: Body, *, by_name: bool) -> bool:
     if condition.get("status") == "True":
         return True
-    if condition.get("reason") in _KEEPS_PASSWORD:
+    if condition.get("reason") in KEEPS_PASSWORD:
         return bool(order["status"].get("passwordGeneration"))
     # A resource that was renamed by hand still has its id.
     return condition.get("reason") == findings.CHANGED and not by_name

@@ -16,7 +16,7 @@ from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, requested
 from workflows.children.state import Phase
 from workflows.delivery.secret import delivered_reference, delivering_marks
-from workflows.keystone import findings, membership
+from workflows.keystone import membership
 from workflows.keystone.membership import ROTATION_REFUSED
 from workflows.keystoneapplicationcredential import reasons
 from workflows.logins import clouds, passwords
@@ -94,10 +94,6 @@ def _is_deleting(order: Body) -> bool:
     return bool(order["metadata"].get("deletionTimestamp"))
 
 
-def _is_withdrawn(assignment: Body) -> bool:
-    return membership.condition_of(assignment, "AssignmentReady").get("reason") == findings.MISSING
-
-
 def _creation_blocker(inputs: StepInput, bound: Sequence[Body]) -> Verdict | None:
     """Returns the False condition while no new credential may be made, and otherwise None.
 
@@ -160,7 +156,7 @@ def series(
     bound = membership.granted(assignments)
     if spec.roles:
         # A role counts until Keystone has lost it. Before that, Keystone would still accept a successor that names it.
-        held = [assignment for assignment in bound if not _is_withdrawn(assignment)]
+        held = [assignment for assignment in bound if not membership.is_withdrawn(assignment)]
     else:
         held = [assignment for assignment in bound if not _is_deleting(assignment)]
     return Series(

@@ -147,19 +147,20 @@ def _as_imported(live: Child, of_domain: probing.Probed, consent: AllowedProject
     status = KeystoneProjectStatus(project_id=consent.id, project_name=name, domain_name=consent.domain_name)
     fields = status.model_dump(by_alias=True)
 
-    if difference:
+    # A disabled project is reported first, because other orders keep using one that was only renamed.
+    if live.status.resource.get("enabled") is not True:
+        reason = findings.DISABLED
+        message = (
+            f"Project {name!r} ({consent.id}) is disabled in Keystone. The order resumes once an administrator has run"
+            f" `openstack project set --enable {consent.id}`. {difference}"
+        ).rstrip()
+    elif difference:
         reason = findings.CHANGED
         has_its_name = _is_same(str(live.status.resource.get("name")), consent.name)
         remedy = projects.ACCEPT_DOMAIN_RENAME if has_its_name else projects.ACCEPT_RENAME
         message = (
             f"{difference} If the project or its domain was renamed, the order resumes once the old name is restored."
             f" {remedy}"
-        )
-    elif live.status.resource.get("enabled") is not True:
-        reason = findings.DISABLED
-        message = (
-            f"Project {name!r} ({consent.id}) is disabled in Keystone. The order resumes once an administrator has run"
-            f" `openstack project set --enable {consent.id}`."
         )
     else:
         message = (

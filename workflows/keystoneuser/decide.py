@@ -127,6 +127,25 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
     return replace(decision, writes=writes, fields=status.model_dump(mode="json", by_alias=True))
 
 
+def report_store_fault(order: UserOrder, fault: str, seen: Seen) -> Verdict:
+    """Returns the condition of a provisioned user while the secret store is not ready.
+
+    Other orders keep using a user that reports `SecretStoreNotReady`, so a problem of the user itself takes precedence.
+    """
+    own = decide(order, lambda _user, _seen: None, seen).verdict
+    has_failed = own.reason in (reasons.FAILED, reasons.COLLISION, reasons.ERROR)
+    if has_failed or not _may_log_in(order.children.own(KORC_USER, "user", seen), seen):
+        message = f"{own.message} The order is also waiting for its secret store: {fault}"
+        return not_ready(reasons.USER_READY, own.reason, message)
+    return not_ready(reasons.USER_READY, reasons.STORE_NOT_READY, fault)
+
+
+def _may_log_in(user: Child | None, seen: Seen) -> bool:
+    if user is None or user.deleting:
+        return False
+    return not adoption.declares_disabled(user) and not passwords.has_expired(user, seen.now)
+
+
 def _user(order: UserOrder, generation: int) -> probing.Probed:
     children = order.children
     return probing.Probed(

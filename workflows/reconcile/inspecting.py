@@ -45,7 +45,7 @@ class InspectionState(Model):
         if outcome.needs_inspection or self.id:
             return True  # an earlier inspection has left a finding, or is not finished
         if not any(verdict.status for verdict in outcome.verdicts):
-            return False  # only True conditions are inspected
+            return False  # a False condition is inspected only if its step asks for that
         return self.wanted or bool(self.failure)
 
     def dropped(self) -> Self:

@@ -119,6 +119,7 @@ async def test_another_project_that_gets_the_name_is_never_used(story, allowed):
         ("books", {"name": "novels"}, "ChangedInKeystone"),
         ("corp", {"name": "firm"}, "ChangedInKeystone"),
         ("books", {"enabled": False}, "DisabledInKeystone"),
+        ("books", {"enabled": False, "name": "novels"}, "DisabledInKeystone"),
     ],
 )
 @pytest.mark.parametrize("noticed_by", ["resync", "restore"])

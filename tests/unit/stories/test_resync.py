@@ -10,7 +10,8 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
-from workflows.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER
+from workflows.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER, SECRET_STORE
+from workflows.api.tenant_store import TENANT_STORE
 from workflows.keystone.findings import UNCHECKED
 from workflows.keystone.resync.record import FINDING
 from workflows.reconcile.order import OrderRef
@@ -64,6 +65,20 @@ class Resynced(Tenants):
 
     def message(self, part: str) -> str:
         return " ".join(verdict.message for verdict in self.world.verdicts[self.ref_of(part)])
+
+    async def stores_fail(self) -> None:
+        status = {"conditions": [{"type": "Ready", "status": "False", "reason": "Invalid", "message": "sealed"}]}
+        for namespace in (self.plane, self.tenant):
+            await self.admin.patch(SECRET_STORE, namespace, TENANT_STORE, {"status": status}, sub="status")
+        await self.turns(2, 1)
+
+    async def rotation_is_rejected(self) -> None:
+        self.keystone.passwords_refused = True
+        await self.is_rotated("user")
+        await self.turns(24)
+
+    def waits_for_user(self) -> bool:
+        return self.reasons("role")[0] == self.reasons("credential")[0] == "WaitingForUser"
 
     def only(self, kind: str, **fields: str) -> str:
         """The id of the newest resource of that kind."""
@@ -300,3 +315,97 @@ async def test_resync_reports_a_user_that_korc_has_yet_to_update_as_unchecked(st
     await story.others_act()
     assert UNCHECKED in await story.resync("user")
     assert "K-ORC has not yet updated the user" in story.message("user")
+
+
+@pytest.mark.parametrize("part", ["user", "service"])
+@pytest.mark.parametrize("reason", ["DisabledInKeystone", "MissingInKeystone"])
+@pytest.mark.parametrize("found_before", [True, False])
+@story_test
+async def test_store_outage_hides_neither_a_finding_nor_its_repair(story, part, reason, found_before):
+    if part == "service":
+        await story.with_service()
+    story.changed = True
+    id_ = story.only("User")
+    rows = dict(story.keystone.rows)
+    user = rows[id_]
+    user.fields["enabled"] = False
+    if reason == "MissingInKeystone":
+        story.keystone.remove(id_)
+    if found_before:
+        await story.resync(part)
+    await story.stores_fail()
+    if not found_before:
+        await story.resync(part)
+    await story.turns(2, 1)
+    assert reason in story.reasons(part)
+    assert "sealed" in story.message(part)
+    assert story.waits_for_user() == (part == "user")
+
+    user.fields["enabled"] = True
+    story.keystone.rows.update(rows)
+    await asyncio.sleep(120)
+    await story.until(lambda: "SecretStoreNotReady" in story.reasons(part) and story.is_true(story.ref_of("role")))
+
+
+@pytest.mark.parametrize("problem", [None, "disabled", "deleted", "expired", "child deleted"])
+@story_test
+async def test_store_outage_leaves_only_a_working_user_in_use(story, problem):
+    story.changed = True
+    child = (KORC_USER, story.plane, f"{prefix(story.ref_of('user'))}user")
+    if problem == "deleted":
+        story.keystone.remove(story.only("User"))
+        await story.is_rotated("user")
+        await story.until(lambda: "ServiceAccountsFailed" in story.reasons("user"))
+    await story.stores_fail()
+    await story.edit(story.ref_of("user"), passwordGeneration=5)
+    if problem == "disabled":
+        await story.admin.patch(*child, {"spec": {"resource": {"enabled": False}}})
+    elif problem == "expired":
+        expired = {"resource": {"passwordExpiresAt": "2020-01-01T00:00:00Z"}}
+        await story.admin.patch(*child, {"status": expired}, sub="status")
+    elif problem == "child deleted":
+        await story.admin.delete(*child, (await story.admin.get(*child))["metadata"]["uid"])
+    for part in ("user", "role", "credential"):
+        await story.world.reconcile(story.ref_of(part))
+    assert story.waits_for_user() == bool(problem)
+    assert "sealed" in story.message("user")
+    assert "password-v5" not in repr(list(story.admin.objects))
+
+
+@pytest.mark.parametrize("reason", ["DisabledInKeystone", "MissingInKeystone"])
+@story_test
+async def test_rejected_rotation_does_not_hide_a_finding(story, reason):
+    await story.rotation_is_rejected()
+    story.changed = True
+    story.keystone.rows[story.only("User")].fields["enabled"] = False
+    if reason == "MissingInKeystone":
+        story.keystone.remove(story.only("User"))
+    assert reason in await story.resync("user")
+    await story.turns(1, 1)
+    assert story.waits_for_user()
+
+
+@pytest.mark.parametrize("reason", ["SecretStoreNotReady", "ServiceAccountsFailed"])
+@story_test
+async def test_finding_that_does_not_replace_the_reason_is_added_to_the_message(story, reason):
+    story.changed = True
+    story.keystone.rows[story.only("User")].fields["name"] = "other"
+    await story.resync("user")
+    await (story.stores_fail() if reason == "SecretStoreNotReady" else story.is_rotated("user"))
+    await story.until(lambda: reason in story.reasons("user"))
+    assert "user set --name=one-user" in story.message("user")
+
+
+@pytest.mark.parametrize("is_lost", [True, False])
+@story_test
+async def test_frozen_role_counts_unless_keystone_is_known_to_have_lost_it(story, is_lost):
+    await story.edit(story.ref_of("user"), secret={"projectRef": {"name": story.ref_of("project").name}})
+    story.changed = True
+    if is_lost:
+        del story.keystone.rows[story.only("RoleAssignment")]
+    await story.resync("role")
+    entry = {"namespace": story.tenant, "allowedRoles": ["reader"]}
+    await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
+    await story.turns(4, 1)
+    assert story.reasons("role") == ("RoleNotAllowed",)
+    assert ["NoRoleOnProject" in story.reasons(part) for part in ("user", "credential")] == [is_lost] * 2

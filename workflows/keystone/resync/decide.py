@@ -4,13 +4,14 @@ An **inspection** is one round of probes, and a **finding** is a manual change t
 user. An inspection begins at a resync, at most once a minute. After a finding or a failure it is repeated with backoff.
 It is not repeated after Keystone has rejected the admin credential, because that could lock the admin out.
 
-Only conditions that the steps report as True are checked, because a False one already has a cause. The steps ignore
-findings, so rotations and deliveries continue, and nothing is repaired.
+A condition is checked if the steps report it as True, or with a reason that leaves its resources in use, such as an
+outage of the secret store. Any other False condition keeps its reason, and its message adds the earlier findings. The
+steps ignore findings, so rotations and deliveries continue, and nothing is repaired.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -72,13 +73,16 @@ class Inquiry:
     children: Manifests
 
     def subjects(self, seen: Seen) -> list[Child]:
-        """Returns the children whose resources an inspection checks in Keystone.
+        """Returns the children whose resources an inspection checks in Keystone."""
+        return self._covered_by({verdict.type for verdict in self.request.verdicts if self._is_checked(verdict)}, seen)
 
-        A child is left out unless the order's condition that covers it is True.
-        """
-        true_types = {verdict.type for verdict in self.request.verdicts if verdict.status}
+    def _is_checked(self, verdict: Verdict) -> bool:
+        return verdict.status or verdict.reason in self.inspection.inspector.despite
+
+    def _covered_by(self, types: Collection[str], seen: Seen) -> list[Child]:
+        """Returns the children whose findings are reported on these condition types."""
         candidates = filter(self._is_subject, seen.children.values())
-        subjects = [child for child in candidates if self._type_of(child) in true_types]
+        subjects = [child for child in candidates if self._type_of(child) in types]
         return sorted(subjects, key=lambda child: (KINDS.index(child.kind), child.metadata.name))
 
     def start_if_due(self, new_id: str, seen: Seen) -> InspectionState:
@@ -109,29 +113,36 @@ class Inquiry:
 
     def verdicts(self, state: InspectionState, seen: Seen) -> tuple[Verdict, ...]:
         """Returns the verdicts of the steps, changed to report the findings and the state of the inspection."""
-        subjects = self.subjects(seen)
-        types = {self._type_of(child) for child in subjects}
-        return tuple(
-            self._verdict(verdict, subjects, state, seen) if verdict.type in types else verdict
-            for verdict in self.request.verdicts
-        )
+        return tuple(self._verdict(verdict, state, seen) for verdict in self.request.verdicts)
 
-    def _verdict(self, verdict: Verdict, subjects: Sequence[Child], state: InspectionState, seen: Seen) -> Verdict:
+    def _verdict(self, verdict: Verdict, state: InspectionState, seen: Seen) -> Verdict:
         """Returns one verdict of the steps, turned False if one of its children has a finding."""
-        own = [child for child in subjects if self._type_of(child) == verdict.type]
+        own = self._covered_by({verdict.type}, seen)
+        if not own or verdict.reason in findings.REASONS:  # with such a reason, the step has read Keystone itself
+            return verdict
         recorded = [(child, finding) for child in own if (finding := record.finding_of(child))]
+        worst = min((finding.reason for _, finding in recorded), key=findings.REASONS.index, default="")
+        description = messages.describe(self.request.inputs, recorded, own, self.children.plane.region)
+        both = f"{verdict.message} A resync also found: {description}" if recorded else verdict.message
+        if not self._is_checked(verdict):
+            return verdict.model_copy(update={"message": both})
+
         due_at = self._due_at(state, seen)
         remarks = self._remarks(state, due_at)
-        if recorded:
-            reason = min((finding.reason for _, finding in recorded), key=findings.REASONS.index)  # the worst
-            description = messages.describe(self.request.inputs, recorded, own, self.children.plane.region)
+        if not verdict.status:
+            # Other orders decide by the reason whether they can use the resource, and a renamed one still works.
+            reason = worst if worst in (findings.MISSING, findings.DISABLED) else verdict.reason
+            sentences = [both, *remarks]
+        elif recorded:
+            reason = worst
             sentences = [description, *remarks]
         else:
             reason = findings.UNCHECKED if state.failure else verdict.reason
             sentences = [*remarks, verdict.message]
+        status = verdict.status and not recorded
         until = min(filter(None, (verdict.until, due_at)), default=None)
         return verdict.model_copy(
-            update={"status": not recorded, "reason": reason, "message": " ".join(sentences), "until": until}
+            update={"status": status, "reason": reason, "message": " ".join(sentences), "until": until}
         )
 
     def _remarks(self, state: InspectionState, due_at: datetime | None) -> list[str]:

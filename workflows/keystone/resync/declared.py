@@ -9,6 +9,7 @@ from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
 from workflows.declaration.inspection import Inspection, Inspector
 from workflows.declaration.steps import ConditionType
 from workflows.keystone.characters import describe_unstorable
+from workflows.keystone.membership import KEEPS_PASSWORD
 from workflows.keystone.resync import probes, record
 
 KEYSTONE = Inspector(
@@ -17,6 +18,7 @@ KEYSTONE = Inspector(
     is_probe=probes.is_probe,
     has_finding=record.has_finding,
     spec_hint=describe_unstorable,
+    despite=KEEPS_PASSWORD,
 )
 
 

@@ -15,7 +15,7 @@ from datetime import timedelta
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT, KORC_USER
 from workflows.children.manifests import Manifests
 from workflows.keystone import korc, lookup
 from workflows.keystone.provision import adoption
@@ -180,8 +180,7 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
             findings[child.metadata.uid] = record.missing(child, seen.now)
         elif korc.terminal_error(probe) is not None:
             findings[child.metadata.uid] = None  # several matches, as for a Keystone role that is also inherited
-        elif record.is_compared(child) and not korc.up_to_date(child) and not record.has_finding(child):
-            # Keystone may still have the previous values, so neither a difference nor a match proves anything.
+        elif _is_inconclusive(child, probe):
             failure = f"K-ORC has not yet updated the {child.kind.kind.lower()} {child.status.id}: {korc.quoted(child)}"
         elif korc.up_to_date(probe) or not record.is_compared(child):
             findings[child.metadata.uid] = record.compare(child, probe, region, seen.now)
@@ -192,6 +191,13 @@ def _findings(subjects: Sequence[Child], probes: Sequence[Child], region: str, s
                 " characters."
             )
     return Reply(findings=findings, failure=failure)
+
+
+def _is_inconclusive(child: Child, probe: Child) -> bool:
+    """True if Keystone may still have the child's previous values, so that a comparison proves nothing."""
+    if child.kind == KORC_USER and korc.up_to_date(probe) and probe.status.resource.get("enabled") is not True:
+        return False  # a disabled user cannot log in, even if K-ORC is still trying to set its next password
+    return record.is_compared(child) and not korc.up_to_date(child) and not record.has_finding(child)
 
 
 def _proof(name: str, stamp: str, children: Manifests) -> dict[str, Any]:
