@@ -14,6 +14,7 @@ from activities.clients.kube.cluster import Object
 from watcher import changes
 from workflows.api.controlplane import ControlPlane, narrowed
 from workflows.api.plane_spec import NamespaceAssignment
+from workflows.api.prefixes import matching_entry_names
 from workflows.api.tenant_store import MISSING_STORES
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.reconcile.gates import admin_credential
@@ -58,7 +59,8 @@ class PlaneViews:
         return frozenset(ref for ref in orders if self.view(ref) != before.view(ref))
 
     def _listed(self, namespace: str) -> tuple[list[Object], frozenset[str]]:
-        return self._entries.get(namespace, []), self._allowed & {namespace}
+        names = matching_entry_names(namespace, self.plane.namespace)
+        return [entry for name in names for entry in self._entries.get(name, ())], self._allowed & {namespace}
 
     def _facts(self, ref: OrderRef) -> object:
         kind = self._registry[ref.kind]

@@ -274,15 +274,24 @@ def object_name(text: str) -> str:
 
 
 def assignment(text: str) -> Assignment:
-    """Parses `NAMESPACE[@CLUSTER][=ROLE,...]`."""
+    """Parses `NAMESPACE[@CLUSTER][=ROLE,...]`, where NAMESPACE may be a prefix such as `pr-*`."""
     place, _, roles = text.partition("=")
     name, _, cluster = place.strip().partition("@")
     if cluster and not re.fullmatch("[a-z0-9]([-a-z0-9.]*[a-z0-9])?", cluster):
         raise click.BadParameter(f"{cluster!r} is not a valid cluster name.")
-    if not re.fullmatch("[-a-z0-9]+", name):
+    if not re.fullmatch("[-a-z0-9*]+", name):
         raise click.BadParameter(f"{text!r} is not NAMESPACE or NAMESPACE=ROLE,ROLE, as in books=member,reader.")
     role_names = tuple(filter(None, map(str.strip, roles.split(","))))
-    return Assignment(object_name(name), "" if cluster == MANAGEMENT else cluster, role_names)
+    checked_name = _prefix(name) if "*" in name else object_name(name)
+    return Assignment(checked_name, "" if cluster == MANAGEMENT else cluster, role_names)
+
+
+def _prefix(text: str) -> str:
+    if len(text) > 63 or not re.fullmatch(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?-\*", text):
+        raise click.BadParameter(
+            f"{text!r} is not a valid prefix. Use a name of at most 61 characters followed by '-*', as in 'pr-*'."
+        )
+    return text
 
 
 def group_name(text: str) -> GroupName:

@@ -100,6 +100,8 @@ def tenant(ctx: Context) -> None:
     meant_a_cluster = "@" in typed or ctx.params["cluster"] is not None
     if not namespace or (meant_a_cluster and not cluster):
         raise click.UsageError("The namespace or cluster name is empty.")
+    if "*" in namespace:
+        raise click.UsageError("`revoke` takes one namespace, not a prefix. Run it for each matching namespace.")
     if ctx.params["undo"] and ctx.params["disable_projects"]:
         raise click.UsageError(
             "--undo and --disable-projects are mutually exclusive. --undo also re-enables the projects."

@@ -9,6 +9,7 @@ from typing import Any
 
 from workflows.api.meta import Condition, Meta, Model, find, is_true
 from workflows.api.plane_spec import ControlPlaneSpec, Database, NamespaceAssignment, SecretKeyRef
+from workflows.api.prefixes import matching_entry_names
 from workflows.api.tenant_store import TENANT_STORE
 
 ADMIN_CREDENTIAL_READY = "AdminCredentialReady"
@@ -234,14 +235,15 @@ class ControlPlane(Model):
         return self.model_copy(update={"metadata": meta, "status": status})
 
     def assignment(self, namespace: str, cluster: str) -> NamespaceAssignment | None:
-        """Returns the entry of `spec.namespaceAssignments` for this namespace on this cluster, or None.
-
-        Of several such entries the first counts. The others grant nothing.
-        """
-        for entry in self.spec.namespace_assignments:
-            if entry.place == (namespace, cluster):
+        """Returns the entry of `spec.namespaceAssignments` that applies to this namespace on this cluster, or None."""
+        for name in matching_entry_names(namespace, self.namespace):
+            if entry := self.entry_named(name, cluster):
                 return entry
         return None
+
+    def entry_named(self, name: str, cluster: str) -> NamespaceAssignment | None:
+        """Returns the first entry with exactly this namespace or prefix on this cluster. Later ones grant nothing."""
+        return next((entry for entry in self.spec.namespace_assignments if entry.place == (name, cluster)), None)
 
     def duplicate_assignments(self) -> list[tuple[str, str]]:
         """Returns namespace and cluster of each assignment that is listed more than once."""
@@ -284,7 +286,8 @@ def plane_for(raw: Mapping[str, Any], namespace: str, cluster: str) -> ControlPl
     Parsing all entries would cost more than the rest of an admission.
     """
     spec = raw.get("spec") or {}
-    entries = [entry for entry in spec.get("namespaceAssignments") or () if entry["namespace"] == namespace]
+    names = matching_entry_names(namespace, raw["metadata"]["namespace"])
+    entries = [entry for entry in spec.get("namespaceAssignments") or () if entry["namespace"] in names]
     plane = ControlPlane.model_validate({**raw, "spec": {**without_consents(spec), "namespaceAssignments": entries}})
     entry = plane.assignment(namespace, cluster)
     allowed = {namespace}.intersection(allowed_namespaces(spec))

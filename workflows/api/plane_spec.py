@@ -194,7 +194,7 @@ class AllowedProject(Model):
 
 
 class NamespaceAssignment(Model):
-    """The plane's consent to serve the orders of one namespace on one cluster."""
+    """Allows orders on one cluster, from one namespace or from all that match a prefix such as `pr-*`."""
 
     namespace: str
     target_cluster_ref: ClusterRef = ClusterRef()

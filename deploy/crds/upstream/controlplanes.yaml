@@ -415,24 +415,27 @@ spec:
                 namespaceAssignments:
                   description: >-
                     The namespaces that may order from this ControlPlane. Orders in other namespaces are frozen, except
-                    for KeystoneServices, which this list does not apply to. If several entries have the same namespace
-                    and cluster, the first one is used.
+                    for KeystoneServices, which this list does not apply to. One entry applies to a namespace: the one
+                    with its exact name, or else the one with the longest matching prefix. Of duplicates, the first one
+                    is used.
                   type: array
                   # No rule refuses duplicates, because its cost would be quadratic. A list of type map needs a scalar key.
                   x-kubernetes-list-type: atomic
                   maxItems: 2000
                   items:
-                    description: One namespace on one cluster.
+                    description: One namespace or prefix on one cluster.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     required: [namespace]
                     properties:
                       namespace:
-                        description: The namespace's name.
+                        description: >-
+                          The namespace's name, or a prefix such as `pr-*`. Anyone who can create a matching namespace
+                          gets the access. A prefix never matches the ControlPlane's own namespace.
                         type: string
                         minLength: 1
                         maxLength: 63
-                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(-\*)?$
                       targetClusterRef:
                         description: The target cluster that the namespace is on. Defaults to the management cluster.
                         type: object

@@ -13,18 +13,17 @@ from dataclasses import dataclass, field
 
 from deploy.local import kube
 from deploy.local.parts import openbao, planes
+from tests.support.stack.previews import restoring_assignments, set_assignments
 from tests.support.stack.services import KORC, RESOURCES, SECRETS, decoded
 from tests.support.stack.stage import (
     CP,
     PATIENCE,
-    PLANES,
     TARGET,
     Object,
     Placed,
     Plane,
     Stage,
     condition,
-    only_in_outages,
     until,
 )
 
@@ -235,16 +234,11 @@ class Tenant:
 @asynccontextmanager
 async def allowing(stage: Stage, *roles: str, assigned: bool = True) -> AsyncIterator[None]:
     """Within the block the stack's plane allows only these roles in team-a, or does not assign that namespace."""
-    only_in_outages("edits the stack's plane")
-    where = (stage.stack, "management", PLANES, CP.namespace, CP.name)
-    before = ((await kube.get(*where)) or {})["spec"]["namespaceAssignments"]
-    entries = [each for each in before if each["namespace"] != "team-a" or "targetClusterRef" in each]
-    entries += [{"namespace": "team-a", "allowedRoles": roles}] if assigned else []
-    await kube.patch(*where, {"spec": {"namespaceAssignments": entries}})
-    try:
+    async with restoring_assignments(stage) as before:
+        entries = [each for each in before if each["namespace"] != "team-a" or "targetClusterRef" in each]
+        entries += [{"namespace": "team-a", "allowedRoles": roles}] if assigned else []
+        await set_assignments(stage, entries)
         yield
-    finally:
-        await kube.patch(*where, {"spec": {"namespaceAssignments": before}})
 
 
 Tenants = Callable[..., Tenant]

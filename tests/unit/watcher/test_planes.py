@@ -37,6 +37,8 @@ def plane_with_database(generation: int) -> Object:
         ("metadata.annotations", {"c5c3.io/paused": "true"}, f"{SERVED} frozen unlisted"),
         ("spec.openStackRelease", "2027.1", ""),
         ("spec.namespaceAssignments.2.namespace", "team-b", "frozen"),
+        ("spec.namespaceAssignments.2.namespace", "team-*", "frozen"),
+        ("spec.namespaceAssignments.2.namespace", "tea-*", ""),
         ("spec.namespaceAssignments.1.namespace", "team-c", "far user"),
         ("spec.namespaceAssignments.0.allowedRoles", ["member"], "role"),
         ("spec.korc.serviceRegistrations.allowedNamespaces", ["team-b", "team-a"], "unlisted"),

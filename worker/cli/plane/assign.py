@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import random
 import re
+import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
@@ -18,7 +19,7 @@ from keystoneauth1.session import Session
 
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli import show
+from worker.cli import prefixes, show
 from worker.cli.arguments import Assignment, ProjectName
 from worker.cli.commands import checked_settings, run_connected
 from worker.cli.errors import NotDone, complain, plain
@@ -32,11 +33,13 @@ from workflows.api import probed
 from workflows.api.controlplane import MOST_NAMESPACES, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, NAMESPACE
 from workflows.api.meta import Model
+from workflows.api.prefixes import is_prefix
 from workflows.controlplane.rivals import has_only_infrastructure
 
 _ATTEMPTS = 30
 _KEYSTONE_SECONDS = 5
 _TOO_MANY = re.compile(r"(namespaceAssignments|allowedNamespaces): Too many: \d+: must have at most (\d+) item")
+_PREFIX_REJECTED = re.compile(r'namespaceAssignments\[\d+\]\.namespace: Invalid value: "([^"]+-\*)"')
 _COBALTCORES_LIMIT = 32
 _OUR_FIELDS = {"allowedGroups": "group", "allowedProjects": "project"}
 """The fields of an entry that CobaltCore's definition lacks, each with the noun for its items."""
@@ -113,22 +116,33 @@ async def assign(
 
     edited, plane = await _write(target, edit)
     notes = [*await _missing_places(target, edited), *_shared_projects(Consents.of(plane), complete)]
+    after = ControlPlane.model_validate(plane)
+    for change in edited.changes:
+        if change.effect is Effect.ASSIGNED and is_prefix(change.namespace):
+            notes += await prefixes.notes(await target.reach.clusters(), after, change.namespace, change.cluster)
     if not has_only_infrastructure(plane["spec"]):  # databases and vhosts need no role
-        notes += _without_roles(edited, ControlPlane.model_validate(plane))
+        notes += _without_roles(edited, after)
     return edited, [*notes, *_consequences(edited), *_tool_warning(edited, plane)]
 
 
 async def unassign(
-    target: _Target, *, entries: Sequence[Assignment], withdraw_services: Sequence[str]
+    target: _Target, *, entries: Sequence[Assignment], withdraw_services: Sequence[str], fall_back_to_prefix: bool
 ) -> tuple[Edited, list[str]]:
     def edit(consents: Consents) -> None:
         consents.unassign(entries)
         consents.withdraw_services(withdraw_services)
+        if not fall_back_to_prefix and (still_allowed := consents.left_under_prefix(entries)):
+            raise NotDone(
+                f"nothing was changed, because {'; '.join(still_allowed)}. To cut off a namespace, use"
+                " `c5c3-orders revoke`. To restrict it, assign it with fewer roles. To let the prefix apply, add"
+                " --fall-back-to-prefix"
+            )
 
     edited, plane = await _write(target, edit)
     # KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
+    remaining += [f"warning: {text}" for text in Consents.of(plane).left_under_prefix(entries)]
     return edited, [*_consequences(edited), *remaining, *_tool_warning(edited, plane)]
 
 
@@ -170,6 +184,12 @@ async def _patch(target: _Target, plane: Object, spec: Object) -> Object:
     try:
         return await target.management.patch(CONTROL_PLANE, target.namespace, target.name, body, dry_run=target.dry_run)
     except ClusterError as error:
+        if rejected := _PREFIX_REJECTED.search(str(error)):
+            raise NotDone(
+                f"nothing was changed, because the installed ControlPlane CRD rejects the prefix {rejected[1]}. The CRD"
+                " from this release of c5c3-orders accepts prefixes, but CobaltCore's does not. Assign each namespace"
+                " by name instead"
+            ) from None
         # The limit is not checked here, because it depends on the cluster's definition.
         too_many = _TOO_MANY.search(str(error))
         if too_many is None:
@@ -190,7 +210,7 @@ async def _check_roles(management: Cluster, plane: ControlPlane, entries: Sequen
     Keystone is asked only about roles that none of the plane's assignments allows yet.
     """
     for entry in entries:
-        current = plane.assignment(entry.namespace, entry.cluster)
+        current = plane.entry_named(entry.namespace, entry.cluster)
         roles.refuse_privileged(role for role in entry.roles if current is None or role not in current.allowed_roles)
 
     listed = {role for entry in plane.spec.namespace_assignments for role in entry.allowed_roles}
@@ -254,7 +274,7 @@ async def _missing_places(target: _Target, edited: Edited) -> list[str]:
     """Warns about newly assigned namespaces and clusters that do not exist, if the user may list them."""
     added = [change for change in edited.changes if change.effect in (Effect.ASSIGNED, Effect.SERVICES_ALLOWED)]
     warnings = []
-    if namespaces := {change.namespace for change in added if not change.cluster}:
+    if namespaces := {change.namespace for change in added if not (change.cluster or is_prefix(change.namespace))}:
         with suppress(ClusterError):
             listed = (await target.management.list(NAMESPACE, metadata_only=True))["items"]
             if missing := namespaces - {namespace["metadata"]["name"] for namespace in listed}:
@@ -270,14 +290,14 @@ def _without_roles(edited: Edited, plane: ControlPlane) -> list[str]:
     """Warns about newly assigned namespaces that may order no role."""
     places = []
     for change in edited.changes:
-        entry = plane.assignment(change.namespace, change.cluster)
+        entry = plane.entry_named(change.namespace, change.cluster)
         if change.effect is Effect.ASSIGNED and entry and not entry.allowed_roles:
             places.append(place(change.namespace, change.cluster))
     if not places:
         return []
     return [
         f"warning: no role is allowed for {some(places)}. To give a team access to its projects, assign"
-        f" {places[0]}=member"
+        f" {shlex.quote(f'{places[0]}=member')}"
     ]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
@@ -13,6 +14,7 @@ from worker.cli.errors import NotDone
 from worker.cli.names import place
 from workflows.api.controlplane import DEFAULT_DOMAIN
 from workflows.api.meta import Model
+from workflows.api.prefixes import matching_entry_names
 from workflows.reconcile.naming import keystone_name_key
 
 Entry = dict[str, Any]
@@ -48,15 +50,17 @@ class Change(Model):
 class Consents:
     """The namespaces that a plane lets order, as they are being edited.
 
-    entries   its `namespaceAssignments`
-    services  its `allowedNamespaces` for KeystoneServices
-    domain    its domain, which is also that of a group or project without one
-    changes   what each edit has done so far
+    entries    its `namespaceAssignments`
+    services   its `allowedNamespaces` for KeystoneServices
+    domain     its domain, which is also that of a group or project without one
+    namespace  its own namespace
+    changes    what each edit has done so far
     """
 
     entries: list[Entry]
     services: list[str]
     domain: str = DEFAULT_DOMAIN
+    namespace: str = field(default="", compare=False)
     changes: list[Change] = field(default_factory=list, compare=False)
 
     @classmethod
@@ -65,9 +69,18 @@ class Consents:
         registrations = (spec.get("korc") or {}).get("serviceRegistrations") or {}
         entries = deepcopy(spec.get("namespaceAssignments") or [])
         admin = (spec.get("korc") or {}).get("adminCredential") or {}
-        return cls(
-            entries, list(registrations.get("allowedNamespaces") or []), admin.get("domainName") or DEFAULT_DOMAIN
-        )
+        services = list(registrations.get("allowedNamespaces") or [])
+        namespace = plane.get("metadata", {}).get("namespace", "")
+        return cls(entries, services, admin.get("domainName") or DEFAULT_DOMAIN, namespace)
+
+    @property
+    def assignments(self) -> list[Assignment]:
+        return [Assignment(entry["namespace"], _cluster(entry), tuple(_roles(entry))) for entry in self.entries]
+
+    def applying_to(self, namespace: str, cluster: str) -> Entry | None:
+        """Returns the entry that applies to the namespace, which may be that of a prefix."""
+        names = matching_entry_names(namespace, self.namespace)
+        return next(filter(None, (self._first(Assignment(name, cluster, ())) for name in names)), None)
 
     def uses(self, field_name: str) -> bool:
         """True if an entry has a value in this field."""
@@ -76,7 +89,7 @@ class Consents:
     def allowed_to_use(self, project_id: str) -> list[str]:
         """Returns the namespaces that may use the existing project, each as NAMESPACE[@CLUSTER]."""
         entries = [entry for entry in self.entries if project_id in (project.id for project in _projects(entry))]
-        return [place(entry["namespace"], _cluster(entry)) for entry in entries]
+        return [_place(entry) for entry in entries]
 
     def patch_from(self, before: Consents) -> dict[str, Any]:
         """Returns the `spec` of a merge patch, with only the lists that differ from `before`."""
@@ -111,8 +124,7 @@ class Consents:
             if catalog_entries is not None and catalog_entries != entry.get("allowCatalogEntries", False):
                 entry["allowCatalogEntries"] = catalog_entries
             if before is None:
-                self.entries.append(entry)
-                self._record(assignment, Effect.ASSIGNED, f"assigned, with {_rights(entry)}")
+                self._add(assignment, entry)
             else:
                 self._replace(assignment, before, entry)
 
@@ -123,7 +135,7 @@ class Consents:
         for assignment in (*_merged(whole), *_merged(in_part)):
             before = self._first(assignment)
             if before is None:
-                self._record(assignment, Effect.NONE, f"is not assigned{self._elsewhere(assignment)}")
+                self._record(assignment, Effect.NONE, f"{self._absence(assignment)}{self._elsewhere(assignment)}")
             elif assignment.has_parts:
                 entry = dict(before)
                 if set(assignment.roles) & set(_roles(before)):
@@ -140,6 +152,16 @@ class Consents:
                 duplicates = _duplicates(count - len(self.entries) - 1)
                 text = f"unassigned; it had {_rights(before)}{duplicates}{self._elsewhere(assignment)}"
                 self._record(assignment, Effect.UNASSIGNED, text)
+
+    def left_under_prefix(self, unassigned: Iterable[Assignment]) -> list[str]:
+        """Describes each of these namespaces that has no entry of its own, but is still allowed by a prefix."""
+        descriptions = []
+        for assignment in _merged(unassigned):
+            entry = self.applying_to(assignment.namespace, assignment.cluster)
+            if entry and not _matches(entry, assignment):
+                subject = place(assignment.namespace, assignment.cluster)
+                descriptions.append(f"{subject} also matches {_place(entry)}, which has {_rights(entry)}")
+        return descriptions
 
     def allow_services(self, namespaces: Iterable[str]) -> None:
         for namespace in dict.fromkeys(namespaces):
@@ -169,6 +191,27 @@ class Consents:
         unwanted = self._with_domain(others)
         return [group for group in groups if unwanted.isdisjoint(self._with_domain([group]))]
 
+    def _absence(self, assignment: Assignment) -> str:
+        is_allowed = self.applying_to(assignment.namespace, assignment.cluster) is not None
+        return "has no entry of its own" if is_allowed else "is not assigned"
+
+    def _add(self, assignment: Assignment, entry: Entry) -> None:
+        """Appends a new entry, and records what it takes away from a namespace that a prefix allowed."""
+        prefix = self.applying_to(assignment.namespace, assignment.cluster)
+        text = f"assigned, with {_rights(entry)}"
+        if prefix:
+            _reject_addition_to_prefix(entry, prefix)
+            text += f"; this overrides {_place(prefix)}, which has {_rights(prefix)}"
+        self.entries.append(entry)
+        self._record(assignment, Effect.ASSIGNED, text, *self._removed(prefix or {}, entry))
+
+    def _removed(self, before: Entry, entry: Entry) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
+        """Returns the roles, groups and project IDs that only `before` allows."""
+        roles = tuple(role for role in _roles(before) if role not in _roles(entry))
+        groups = tuple(map(str, self._without(_groups(before), _groups(entry))))
+        kept_ids = {project.id for project in _projects(entry)}
+        return roles, groups, tuple(project.id for project in _projects(before) if project.id not in kept_ids)
+
     def _replace(self, assignment: Assignment, before: Entry, entry: Entry) -> None:
         """Puts `entry` in the place of `before`, and records the change.
 
@@ -181,24 +224,27 @@ class Consents:
         duplicates = _duplicates(count - len(self.entries))
 
         if entry != before:
-            removed = tuple(role for role in _roles(before) if role not in _roles(entry))
-            removed_groups = tuple(map(str, self._without(_groups(before), _groups(entry))))
-            kept_ids = {project.id for project in _projects(entry)}
-            removed_projects = tuple(project.id for project in _projects(before) if project.id not in kept_ids)
             text = f"now has {_rights(entry)}; it had {_rights(before)}{duplicates}"
-            self._record(assignment, Effect.CHANGED, text, removed, removed_groups, removed_projects)
+            self._record(assignment, Effect.CHANGED, text, *self._removed(before, entry))
         elif duplicates:
             self._record(assignment, Effect.CHANGED, f"keeps {_rights(entry)}{duplicates}")
         else:
             self._record(assignment, Effect.NONE, f"unchanged, with {_rights(entry)}")
 
     def _elsewhere(self, assignment: Assignment) -> str:
-        """Returns a remark such as "; still assigned: shop@edge" if the namespace has entries on other clusters.
+        """Returns a remark such as "; still assigned: shop@edge" for the entries that the user may have meant too.
 
-        It alerts a user who has forgotten `@CLUSTER`.
+        These are the namespace's entries on other clusters and, for a prefix, the more specific entries.
         """
-        namespace = assignment.namespace
-        places = [place(namespace, _cluster(entry)) for entry in self.entries if entry["namespace"] == namespace]
+        names = matching_entry_names(assignment.namespace, self.namespace)
+        places = []
+        for entry in self.entries:
+            if _cluster(entry) == assignment.cluster:
+                is_related = assignment.namespace in matching_entry_names(entry["namespace"], self.namespace)
+            else:
+                is_related = entry["namespace"] in names
+            if is_related:
+                places.append(_place(entry))
         return f"; still assigned: {', '.join(dict.fromkeys(places))}" if places else ""
 
     def _record(
@@ -246,6 +292,10 @@ def _cluster(entry: Entry) -> str:
     return str((entry.get("targetClusterRef") or {}).get("name", ""))
 
 
+def _place(entry: Entry) -> str:
+    return place(entry["namespace"], _cluster(entry))
+
+
 def _roles(entry: Entry) -> list[str]:
     return list(entry.get("allowedRoles") or ())
 
@@ -281,6 +331,17 @@ def _refuse_namesake(assignment: Assignment, allowed: Iterable[ProjectName], pro
                 f" {earlier} with ID {earlier.id}, but a different project now has that name. If the original project"
                 f" was renamed, assign its new name. To allow the other project instead, add --project-id {project.id}"
             )
+
+
+def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
+    """Raises NotDone if a command that looks like an addition, such as `pr-17 --group ops`, would remove all roles."""
+    is_addition = _groups(entry) or _projects(entry) or entry.get("allowCatalogEntries")
+    if is_addition and _roles(prefix) and not _roles(entry):
+        with_roles = shlex.quote(f"{_place(entry)}={','.join(_roles(prefix))}")
+        raise NotDone(
+            f"nothing was changed, because a new entry for {_place(entry)} would override {_place(prefix)}, which has"
+            f" {_rights(prefix)}. Repeat the command with everything that the namespace should keep, as in {with_roles}"
+        )
 
 
 def _add_project(entry: Entry, project: ProjectName) -> None:

@@ -169,9 +169,12 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     Roles and groups that you specify replace those of an existing assignment, and are unchanged if you omit them.
     Projects are added to the assignment. If a project was renamed, assign it under its new name.
 
+    NAMESPACE can be a prefix, such as 'pr-*'. An entry with the exact name overrides it, as does a longer prefix.
+
     \b
     c5c3-orders plane assign my-cloud/mine books=member --group staff@corp
     c5c3-orders plane assign my-cloud/mine books --project books
+    c5c3-orders plane assign my-cloud/mine 'pr-*=member'
     """
     if not (given["entries"] or given["allow_services"]):
         raise click.UsageError(f"Specify the ControlPlane, followed by {_ENTRY} or --allow-services NAMESPACE.")
@@ -199,6 +202,7 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
         metavar="NAMESPACE",
         help="A namespace that may no longer order KeystoneServices. Repeatable.",
     ),
+    Option(["--fall-back-to-prefix"], is_flag=True, help="Remove an entry even if a prefix then allows the namespace."),
 )
 def _unassign(name: str, namespace: str | None, **given: Any) -> None:
     """Remove namespaces, or only the named roles, groups and projects, from a live ControlPlane.

@@ -17,6 +17,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from activities.clients.kube.cluster import Object
+from worker.cli import prefixes
 from worker.cli.arguments import Assignment
 from worker.cli.errors import NotDone, complain
 from worker.cli.keystone import authority, config, login
@@ -26,10 +27,11 @@ from worker.cli.keystone.login import RESTRICTED, UNRESTRICT, Admin
 from worker.cli.manifests import printing
 from worker.cli.names import place, some
 from worker.cli.plane import credential, roles
-from worker.cli.plane.consents import Consents
+from worker.cli.plane.consents import Consents, Effect
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Meta
+from workflows.api.prefixes import is_prefix
 from workflows.controlplane.logins import FILE_SECRET, password_ref
 from workflows.logins import clouds
 
@@ -154,9 +156,14 @@ def _consents(
     live: Object | None, assign: Sequence[Assignment], allow_services: Sequence[str], *, keep: bool
 ) -> Consents:
     before = Consents.of(live or {})
-    consents = Consents.of(live if keep and live else {})
+    consents = Consents.of(live) if keep and live else Consents([], [], namespace=before.namespace)
     consents.assign(assign)
     consents.allow_services(allow_services)
+    for change in consents.changes:
+        if change.effect is Effect.ASSIGNED and is_prefix(change.namespace):
+            complain(prefixes.access_warning(change.namespace, change.cluster))
+    for description in consents.left_under_prefix(before.assignments):
+        complain(f"warning: applying this removes an entry, but {description}")
     if removed := sorted(_places(before) - _places(consents)):
         complain(
             f"warning: applying this can freeze the orders of {some(removed, _NAMED)}, which the live ControlPlane"

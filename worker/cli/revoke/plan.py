@@ -1,6 +1,7 @@
 """Finds the planes from which a namespace has access, and the orders that a lockout would act on.
 
-Only the management cluster is read. The orders come from their children's labels, as they do in the worker.
+The orders come from their children's labels, as they do in the worker. So a target cluster is read only to check the
+name of a namespace that has no children and that only a prefix allows.
 """
 
 from __future__ import annotations
@@ -11,15 +12,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from activities.clients.kube.cluster import Cluster
+from activities.clients.errors import ClusterError
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.lockout.owners import find_orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone
 from worker.cli.names import place, some
 from worker.cli.revoke.projects import Project, read_projects
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, LEASE
+from workflows.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
 from workflows.api.lockout import NAMESPACE_LABEL, Lockout
+from workflows.api.prefixes import is_prefix, matching_entry_names
 from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
 
@@ -42,12 +45,19 @@ class Plan:
 
     @property
     def applies(self) -> bool:
-        """True if the tenant's namespace has access from these planes, or had it."""
+        """True if the tenant's namespace has or had access from these planes, not counting prefixes."""
         return bool(self.recorded or self.orders) or any(_consents(plane, self.request) for plane in self.planes)
+
+    @property
+    def prefixes(self) -> list[str]:
+        """The assigned prefixes that match the tenant's namespace, including those that another entry overrides."""
+        request = self.request
+        names = filter(is_prefix, matching_entry_names(request.namespace, request.plane_namespace))
+        return [name for name in names if any(plane.entry_named(name, request.cluster) for plane in self.planes)]
 
 
 async def plans(
-    management: Cluster,
+    clusters: Clusters,
     registry: Registry,
     namespace: str,
     cluster: str,
@@ -62,6 +72,7 @@ async def plans(
 
     plane  the option --plane: NAMESPACE/NAME, NAME, or empty for all
     """
+    management = clusters.management
     named_namespace = plane.partition("/")[0] if "/" in plane else None
     listed = await management.list(CONTROL_PLANE, named_namespace)
     planes = [ControlPlane.model_validate(raw) for raw in listed["items"]]
@@ -103,22 +114,44 @@ async def plans(
         if request.disable_projects and not undo and orders:
             projects = await read_projects(management, registry, plane_namespace, orders)
         all_plans.append(Plan(request, before, beside, orders, projects))
-    if applying := [plan for plan in all_plans if plan.applies]:
-        return applying
-    raise NotDone(_unknown(namespace, cluster, planes, lockouts))
+    applying = [plan for plan in all_plans if plan.applies or plan.prefixes]
+    if not applying:
+        raise NotDone(_unknown(namespace, cluster, planes, lockouts))
+    # A mistyped name can match a prefix too, and revoking it would report success while the tenant keeps its access.
+    if not any(plan.applies for plan in applying):
+        await _require_namespace(clusters, namespace, cluster)
+    return applying
+
+
+async def _require_namespace(clusters: Clusters, namespace: str, cluster: str) -> None:
+    problem = f"nothing was changed: {place(namespace, cluster)} matches a prefix, but has no provisioned resources"
+    try:
+        live = await (await clusters.get(cluster)).get(NAMESPACE, None, namespace)
+    except (ClusterError, BadKubeconfig, Unregistered) as error:
+        raise NotDone(
+            f"{problem}, and the namespace cannot be read: {error}. If the name is correct, give it its own entry with"
+            " `c5c3-orders plane assign`, and then revoke it."
+        ) from None
+    if live is None:
+        raise NotDone(f"{problem}, and the namespace does not exist. Check its name and cluster.")
 
 
 def elsewhere(all_plans: Sequence[Plan]) -> list[str]:
     """Returns NAMESPACE@CLUSTER for each other cluster on which these planes assign a namespace of the same name."""
     request = all_plans[0].request
-    entries = (entry for plan in all_plans for plane in plan.planes for entry in plane.spec.namespace_assignments)
-    clusters = {entry.place[1] for entry in entries if entry.namespace == request.namespace} - {request.cluster}
-    return [place(request.namespace, cluster) for cluster in sorted(clusters)]
+    planes = (plane for plan in all_plans for plane in plan.planes)
+    clusters = {cluster for plane in planes for cluster in _assigned_clusters(plane, request.namespace)}
+    return [place(request.namespace, cluster) for cluster in sorted(clusters - {request.cluster})]
+
+
+def _assigned_clusters(plane: ControlPlane, namespace: str) -> set[str]:
+    names = matching_entry_names(namespace, plane.namespace)
+    return {entry.target_cluster_ref.name for entry in plane.spec.namespace_assignments if entry.namespace in names}
 
 
 def _consents(plane: ControlPlane, lockout: Lockout) -> bool:
     may_register = not lockout.cluster and plane.registers(lockout.namespace)
-    return may_register or plane.assigns(lockout.namespace, lockout.cluster)
+    return may_register or plane.entry_named(lockout.namespace, lockout.cluster) is not None
 
 
 def _unknown(namespace: str, cluster: str, planes: Sequence[ControlPlane], lockouts: Sequence[Lockout]) -> str:
@@ -133,8 +166,12 @@ def _unknown(namespace: str, cluster: str, planes: Sequence[ControlPlane], locko
     if cluster and all(other != cluster for _, other in known):
         error += f" No ControlPlane refers to cluster {cluster}."
     # A namespace of the same name on another cluster may be another team's, so it is named and not suggested.
-    if its_clusters := sorted(other or MANAGEMENT for name, other in known if name == namespace):
+    assigned_on = {other for plane in planes for other in _assigned_clusters(plane, namespace)} - {cluster}
+    assigned_on.update(other for name, other in known if name == namespace)
+    if its_clusters := sorted(other or MANAGEMENT for other in assigned_on):
         return f"{error} A namespace named {namespace} has access on these clusters: {', '.join(its_clusters)}."
-    if similar := difflib.get_close_matches(typed, [place(*other) for other in known]):
+    if similar := difflib.get_close_matches(
+        typed, [place(name, other) for name, other in known if not is_prefix(name)]
+    ):
         return f"{error} Did you mean {' or '.join(similar)}?"
     return error

@@ -110,9 +110,10 @@ async def run(
     timeout: float,
     output: str,
 ) -> int:
-    management = (await reach.clusters()).management
+    clusters = await reach.clusters()
+    management = clusters.management
     planned = await plans(
-        management, reach.registry, namespace, cluster, plane or "", undo=undo, disable_projects=disable_projects
+        clusters, reach.registry, namespace, cluster, plane or "", undo=undo, disable_projects=disable_projects
     )
     others = elsewhere(planned)
     # Only a recorded lockout can be undone.
@@ -285,7 +286,11 @@ def _stays(planned: Sequence[Plan]) -> tuple[str, ...]:
     other_roles = _OTHER_ROLES_ELSEWHERE if disables_projects else _OTHER_ROLES
     has_database = any(order.kind == MARIADB_DATABASE.kind for plan in planned for order in plan.orders)
     events = [_EVENTS] if has_database else []
-    return (*enabled, other_roles, _SHARED_ROLES, *events, _TOKENS, _DELETIONS)
+    other_namespaces = [
+        f"The tenant can still order from any other namespace that matches {prefix}, if it can create or use one."
+        for prefix in dict.fromkeys(prefix for plan in planned for prefix in plan.prefixes)
+    ]
+    return (*other_namespaces, *enabled, other_roles, _SHARED_ROLES, *events, _TOKENS, _DELETIONS)
 
 
 def _show(result: Revoked, requests: Sequence[_Request], tenant: str, undo_options: Sequence[str]) -> None:

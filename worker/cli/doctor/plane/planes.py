@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shlex
 from base64 import b64decode
 from collections.abc import Sequence
 from contextlib import closing, suppress
@@ -15,6 +16,7 @@ from contextlib import closing, suppress
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
+from worker.cli import prefixes
 from worker.cli.doctor.check import AS_ADMINISTRATOR, Check, fail, guarded, ok, skip, warn
 from worker.cli.doctor.orders import systems
 from worker.cli.doctor.plane import broker_nodes, broker_users, brokers, spelling, stores
@@ -29,6 +31,7 @@ from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_RE
 from workflows.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, MARIADB, SECRET
 from workflows.api.meta import find
 from workflows.api.openbao import CLIENT, ONBOARDING
+from workflows.api.prefixes import is_prefix
 from workflows.controlplane import rivals
 from workflows.controlplane.logins import has_whole_file, password_ref
 from workflows.keystone import korc
@@ -46,7 +49,7 @@ async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     if not planes:
         remedy = "every order needs a ControlPlane. Generate one with `c5c3-orders plane init`"
         return [warn(AREA, "there is no ControlPlane", remedy)]
-    parts = (_credential, _application_credential, _bundles, _database)
+    parts = (_credential, _application_credential, _bundles, _database, _prefixes)
     pending = [part(clusters, plane) for plane in planes for part in parts]
     pending += [brokers.checks(clusters.management, plane, orders) for plane in planes]
     pending.append(_brokers(clusters.management, planes))
@@ -73,7 +76,13 @@ def _duplicates(plane: ControlPlane) -> list[Check]:
     if not places:
         return []
     text = f"{plane.key}: namespaceAssignments has several entries for {some(places, 20)}; only the first applies"
-    return [warn(AREA, text, f"keep only the first: c5c3-orders plane assign {plane.key} {' '.join(places[:20])}")]
+    return [warn(AREA, text, f"keep only the first: c5c3-orders plane assign {plane.key} {shlex.join(places[:20])}")]
+
+
+async def _prefixes(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+    places = [entry.place for entry in plane.spec.namespace_assignments if is_prefix(entry.namespace)]
+    problems = [await prefixes.registration_problem(clusters, prefix, cluster) for prefix, cluster in places]
+    return [warn(AREA, f"{plane.key}: {problem}", prefixes.EVERY_NAMESPACE) for problem in problems if problem]
 
 
 def _unversioned_address(plane: ControlPlane) -> list[Check]:

@@ -1,0 +1,51 @@
+"""Tells the platform team what an assignment with a prefix, such as `pr-*`, allows."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered, namespaces_of
+from worker.cli.names import place, some
+from worker.cli.reach import cause
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import NAMESPACE
+from workflows.api.prefixes import matching_entry_names
+
+EVERY_NAMESPACE = "install the target-cluster-access chart with everyNamespace, and register the cluster again"
+_MOST_LISTED = 100
+
+
+def access_warning(prefix: str, cluster: str) -> str:
+    return f"warning: anyone who can create a namespace that matches {place(prefix, cluster)} gets this access"
+
+
+async def notes(clusters: Clusters, plane: ControlPlane, prefix: str, cluster: str) -> list[str]:
+    """Returns the lines to print after a new prefix was assigned."""
+    if problem := await registration_problem(clusters, prefix, cluster):
+        return [access_warning(prefix, cluster), f"warning: {problem}. To fix this, {EVERY_NAMESPACE}"]
+    return [access_warning(prefix, cluster), await _existing_namespaces(clusters, plane, prefix, cluster)]
+
+
+async def registration_problem(clusters: Clusters, prefix: str, cluster: str) -> str:
+    """Returns a message if the operator would not see new namespaces on the cluster, or else an empty string."""
+    # Other checks report a registration that is missing or cannot be read.
+    with suppress(ClusterError, BadKubeconfig, Unregistered):
+        if cluster and namespaces_of(await clusters.registration(cluster)) is not None:
+            return f"{place(prefix, cluster)} applies only to the namespaces that the cluster's registration lists"
+    return ""
+
+
+async def _existing_namespaces(clusters: Clusters, plane: ControlPlane, prefix: str, cluster: str) -> str:
+    try:
+        listed = await (await clusters.get(cluster)).list(NAMESPACE, metadata_only=True)
+    except (ClusterError, BadKubeconfig, Unregistered) as error:
+        return (
+            f"warning: check which namespaces match {place(prefix, cluster)} with `kubectl get namespaces`, because"
+            f" listing them failed: {cause(error)}"
+        )
+    matches = []
+    for name in sorted(namespace["metadata"]["name"] for namespace in listed["items"]):
+        if prefix in matching_entry_names(name, plane.namespace) and (entry := plane.assignment(name, cluster)):
+            matches.append(name if entry.namespace == prefix else f"{name} (keeps the entry {entry.namespace})")
+    return f"Existing namespaces that match {place(prefix, cluster)}: {some(matches, _MOST_LISTED) or 'none'}"
