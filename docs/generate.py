@@ -36,10 +36,18 @@ Schema = dict[str, Any]
 _REGION = re.compile(r"^(<!-- generated: ([^\n]+) -->\n)(?:(?!<!--)[^\n]*\n)*(<!-- end generated -->)?", re.M)
 _CODE_OR_PAGE = re.compile(r"`(?P<code>[^`]+)`|docs/(?P<page>[\w/-]+\.md(?:#[\w-]+)?)")
 _COMMON_FIELDS = {
-    "spec": ("controlPlaneRef.*", "secret", "secret.cloudName", "secret.formats", "secret.caFile"),
+    "spec": (
+        "controlPlaneRef.*",
+        "secret",
+        "secret.cloudName",
+        "secret.formats",
+        "secret.caFile",
+        "secret.labels",
+        "secret.annotations",
+    ),
     "status": ("observedGeneration", "lastHandledResyncAt", "secretName", "secretKeys"),
 }
-_COMMON_RULES = ("metadata.name", "controlPlaneRef.", "rotation.")
+_COMMON_RULES = ("metadata.name", "controlPlaneRef.", "rotation.", "secret.")
 """The beginnings of the common rules' messages."""
 _RESTATEMENTS = (
     (r"spec\.(\S+?)(\.name)?: \S+ is immutable", r"\1", "Immutable."),

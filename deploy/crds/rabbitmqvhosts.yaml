@@ -151,6 +151,44 @@ spec:
                   type: string
                   enum: [Retain, Delete]
                   default: Retain
+                secret:
+                  description: Options for the delivered Secret. Changing them does not rotate the credential.
+                  type: object
+                  properties:
+                    labels:
+                      description: >-
+                        Up to 32 labels for the Secret. They take precedence over the labels that it inherits from the order.
+                      type: object
+                      maxProperties: 32
+                      additionalProperties:
+                        type: string
+                        maxLength: 63
+                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                      x-kubernetes-validations:
+                        - rule: >-
+                            self.all(key, !key.matches('^[^/]{254}') &&
+                            key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                          message: secret.labels has an invalid key; use a name of at most 63 characters with an optional DNS prefix, such as example.com/team
+                        - rule: self.all(key, !key.matches('(^|[.])(c5c3|external-secrets)[.]io/'))
+                          message: secret.labels cannot have keys in the reserved domains c5c3.io and external-secrets.io
+                    annotations:
+                      description: >-
+                        Up to 32 annotations for the Secret. They take precedence over the annotations that it inherits from
+                        the order. Values are plain text, not templates.
+                      type: object
+                      maxProperties: 32
+                      additionalProperties:
+                        type: string
+                      x-kubernetes-validations:
+                        - rule: >-
+                            self.all(key, !key.matches('^[^/]{254}') &&
+                            key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                          message: secret.annotations has an invalid key; use a name of at most 63 characters with an optional DNS prefix, such as example.com/team
+                        - rule: self.all(key, !key.matches('(^|[.])(c5c3|external-secrets)[.]io/'))
+                          message: secret.annotations cannot have keys in the reserved domains c5c3.io and external-secrets.io
+                        # The size is limited because Temporal stores the spec with the input of every step.
+                        - rule: self.map(key, size(key) + size(self[key])).sum() <= 8192
+                          message: secret.annotations can have at most 8192 characters in total, including the keys
             status:
               description: The observed state. Only the operator writes it.
               type: object

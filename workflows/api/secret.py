@@ -1,6 +1,8 @@
-"""`spec.secret`: what a delivered Secret holds beyond its usual keys. CobaltCore does not have it."""
+"""`spec.secret`: the metadata and additional keys of a delivered Secret. CobaltCore does not have it."""
 
 from __future__ import annotations
+
+from pydantic import Field
 
 from workflows.api.meta import Model, NameRef
 
@@ -9,7 +11,14 @@ CLOUD_CONF = "CloudConf"
 URL = "URL"
 
 
-class SecretSpec(Model):
+class SecretMetadata(Model):
+    """The labels and annotations that an order sets explicitly on its delivered Secret."""
+
+    labels: dict[str, str] = Field(default_factory=dict)
+    annotations: dict[str, str] = Field(default_factory=dict)
+
+
+class SecretSpec(SecretMetadata):
     """The further formats of a delivered Secret. `caFile` is the path at which consumers mount its CA certificate."""
 
     formats: tuple[str, ...] = ()

@@ -90,7 +90,7 @@ class Delivery:
     @property
     def delivered(self) -> Body:
         order = self.inputs.order
-        return delivered_secret(self.inputs.ref, order.uid, order.namespace_uid, order.inherited)
+        return delivered_secret(self.inputs.ref, order.uid, order.namespace_uid, order.secret_metadata)
 
     @property
     def objects(self) -> tuple[Body, ...]:

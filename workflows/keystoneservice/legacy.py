@@ -26,6 +26,8 @@ def is_metadata_deferred(order: ServiceOrder, seen: Seen) -> bool:
     That is so if an earlier release has created the delivery, and the order's labels and annotations are unchanged
     since.
     """
+    if order.explicit.labels or order.explicit.annotations:
+        return False  # those releases had no such fields, so the order has been edited
     source = seen.of(delivery.source_secret(order))
     digest = order.inherited.digest
     if source is None or not digest:

@@ -22,6 +22,7 @@ from workflows.api.kinds import (
     KORC_USER,
 )
 from workflows.api.orders.keystoneservice import Account, Catalog, KeystoneServiceSpec
+from workflows.api.secret import SecretMetadata
 from workflows.children.manifests import Manifests
 from workflows.delivery.secret import delivered_name
 from workflows.keystone.manifests import imported, managed
@@ -46,6 +47,7 @@ class ServiceOrder:
     spec           only for messages whose advice depends on the other blocks
     domain_in_use  the name of the K-ORC Domain that the existing User or Project refers to; empty if there is none
     inherited      the order's labels and annotations that are copied to the delivered Secret
+    explicit       the labels and annotations in `spec.secret`
     """
 
     ref: OrderRef
@@ -54,8 +56,19 @@ class ServiceOrder:
     plane: ControlPlane
     domain_in_use: str = ""
     inherited: Inherited = field(default_factory=Inherited)
+    explicit: SecretMetadata = field(default_factory=SecretMetadata)
     spec: KeystoneServiceSpec | None = None
     paused: bool = False
+
+    @property
+    def secret_metadata(self) -> Inherited:
+        """The labels and annotations for the delivered Secret, which gets them from its ExternalSecret."""
+        return self.inherited.overridden_by(self.explicit)
+
+    @property
+    def source_metadata(self) -> Inherited:
+        """The same for the source Secret. It gets no explicit annotations, because replicators would then copy it."""
+        return self.inherited.overridden_by(SecretMetadata(labels=self.explicit.labels))
 
     @cached_property
     def marks(self) -> Marks:

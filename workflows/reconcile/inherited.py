@@ -2,6 +2,8 @@
 
 Keys by which a deployment tool tracks its objects are left out. The tool would find the Secret missing from its
 manifests and prune it. Keys that control Kubernetes, External Secrets or this product are left out too.
+
+Keys in `spec.secret` are *explicit*. They override inherited keys, and can be in any domain but the operator's own.
 """
 
 from __future__ import annotations
@@ -14,11 +16,13 @@ from typing import Any, Self
 from pydantic import Field
 
 from workflows.api.meta import Meta, Model
+from workflows.api.secret import SecretMetadata
 from workflows.reconcile.naming import FIELD_MANAGER
 from workflows.reconcile.observed import Body, fingerprint
 
+_OWN_DOMAINS = ("c5c3.io", "external-secrets.io")
 _RESERVED_DOMAINS = (
-    "c5c3.io", "kubernetes.io", "k8s.io", "external-secrets.io", "cert-manager.io", "velero.io",
+    *_OWN_DOMAINS, "kubernetes.io", "k8s.io", "cert-manager.io", "velero.io",
     "argoproj.io", "fluxcd.io", "helm.sh", "k14s.io", "cattle.io", "gke.io", "kluctl.io", "tanka.dev", "werf.io",
 )  # fmt: skip
 _DESCRIPTIVE = re.compile(r"app\.kubernetes\.io/(name|component|part-of|version)")
@@ -44,6 +48,10 @@ class Inherited(Model):
         both = (self.labels, self.annotations)
         return fingerprint(json.dumps(both, sort_keys=True).encode()) if any(both) else ""
 
+    def overridden_by(self, explicit: SecretMetadata) -> Inherited:
+        """Returns these labels and annotations together with the explicit ones, which take precedence."""
+        return Inherited(labels=self.labels | explicit.labels, annotations=self.annotations | explicit.annotations)
+
     def onto(self, body: Body) -> dict[str, Any]:
         """Returns the manifest with these labels and annotations added. Its own keys win."""
         meta = dict(body["metadata"])
@@ -54,13 +62,22 @@ class Inherited(Model):
 
 
 def outdated(live: Meta, wanted: Body) -> bool:
-    """True if the object has an inherited key that the manifest no longer has. Other managers' keys do not count."""
-    for field in _FIELDS:
-        for key in getattr(live, field):
-            is_wanted = key in wanted["metadata"].get(field, {})
-            if not is_wanted and _inheritable(key) and _was_applied_by_us(live, field, key):
-                return True
-    return False
+    """True if the object still has a label or annotation that was removed from the order."""
+    return any(removed_keys(live, wanted, field) for field in _FIELDS)
+
+
+def removed_keys(live: Meta, wanted: Body, field: str) -> list[str]:
+    """Returns the inherited and explicit keys that the manifest no longer has. Other managers' keys do not count.
+
+    field  "labels" or "annotations"
+    """
+    unwanted = (key for key in getattr(live, field) if key not in wanted["metadata"].get(field, {}))
+    return [key for key in unwanted if not is_own_key(key) and _was_applied_by_us(live, field, key)]
+
+
+def is_own_key(key: str) -> bool:
+    """True if only the operator or External Secrets can have set this key, because no order can pass it on."""
+    return _is_in(key, _OWN_DOMAINS)
 
 
 def _was_applied_by_us(live: Meta, field: str, key: str) -> bool:
@@ -86,5 +103,9 @@ def _limited(entries: Mapping[str, str]) -> dict[str, str]:
 def _inheritable(key: str) -> bool:
     if _DESCRIPTIVE.fullmatch(key):
         return True
+    return not _is_in(key, _RESERVED_DOMAINS)
+
+
+def _is_in(key: str, domains: tuple[str, ...]) -> bool:
     domain = f".{key.rpartition('/')[0]}"  # the dot makes subdomains match
-    return not any(domain.endswith(f".{reserved}") for reserved in _RESERVED_DOMAINS)
+    return any(domain.endswith(f".{parent}") for parent in domains)

@@ -112,7 +112,7 @@ class DatabaseContext(StepContext):
             plane=self.plane,
             bao=self.bao,
             new=not order.status.get("roleName"),
-            inherited=order.inherited,
+            inherited=order.secret_metadata,
             refresh=order.refresh,
             replaces=order.replaces,
             revokes=order.status["credentialsRefreshedAt"] if order.revokes else "",

@@ -7,6 +7,8 @@ A case has `set` and `unset` (dotted paths; numbers index lists). Its outcome is
 message, with the named `field`, or `admitted`, with the resulting values in `reads` (null: absent).
 
 `!times [3, x]` is xxx, `!times [3, x, y-]` is y-xxx, `!numbered [2, n-{}]` is [n-0, n-1].
+
+`shared` lists files in the directory of that name, whose cases apply to this kind too.
 """
 
 from __future__ import annotations
@@ -110,9 +112,10 @@ def _walk(start: Any, path: str) -> tuple[Any, Any]:
 
 def load(file: Path) -> list[Case]:
     document = yaml.load(file.read_text(), _Loader)
+    shared = [yaml.load((HERE / "shared" / name).read_text(), _Loader) for name in document.get("shared", ())]
     cases = []
     for wave in WAVES:
-        for entry in document.get(wave) or ():
+        for entry in (entry for part in (document, *shared) for entry in part.get(wave) or ()):
             name = entry.pop("case")
             assert ("refused" in entry) != entry.pop("admitted", False), f"{file.name}: {name}: refused or admitted?"
             assert ("refused" in entry) == ("field" in entry), f"{file.name}: {name}: a refusal names its field"

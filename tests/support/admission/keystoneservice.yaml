@@ -1,6 +1,7 @@
 # Numbered cases come from CobaltCore's corpus. Its webhook rules are CEL here, so fields and messages are
 # the schema's. A policy freezes controlPlaneRef.namespace, and its refusal names no field.
 plural: keystoneservices
+shared: [secret-metadata.yaml]
 base: &base
   apiVersion: c5c3.io/v1alpha1
   kind: KeystoneService

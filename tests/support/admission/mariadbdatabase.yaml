@@ -1,5 +1,6 @@
 # Schema names are ASCII where they are admitted, so code points are bytes here.
 plural: mariadbdatabases
+shared: [secret-metadata.yaml]
 base: &base
   apiVersion: c5c3.io/v1alpha1
   kind: MariaDBDatabase

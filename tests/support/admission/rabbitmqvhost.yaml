@@ -1,4 +1,5 @@
 plural: rabbitmqvhosts
+shared: [secret-metadata.yaml]
 base:
   apiVersion: c5c3.io/v1alpha1
   kind: RabbitMQVhost

@@ -81,7 +81,13 @@ def test_a_kind_keeps_only_the_fields_that_differ_from_the_common_ones() -> None
 
     assert secret_of("keystoneservices") == ["secret"]
     assert secret_of("keystoneusers") == ["secret", "secret.projectRef", "secret.projectRef.name"]
-    assert secret_of("mariadbdatabases") == ["secret", "secret.formats", "secret.caFile"]
+    assert secret_of("mariadbdatabases") == [
+        "secret",
+        "secret.formats",
+        "secret.caFile",
+        "secret.labels",
+        "secret.annotations",
+    ]
 
 
 def test_the_row_of_a_list_has_the_bounds_of_its_entries() -> None:

@@ -8,6 +8,7 @@ from typing import Any
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.meta import Model
 from workflows.api.rotation import CredentialStatus, Generation, Schedule
+from workflows.api.secret import SecretMetadata
 
 _FIELDS = {
     "username": "id",
@@ -31,6 +32,7 @@ class RabbitMQVhostSpec(Model):
     password_generation: Generation = 1
     rotation: Schedule = Schedule()
     deletion_policy: str = "Retain"
+    secret: SecretMetadata | None = None
 
 
 def users_in(status: Mapping[str, Any]) -> CredentialStatus:

@@ -21,7 +21,7 @@ from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import formats
 from workflows.reconcile.decision import Act, Decision, Write, annotate, write
-from workflows.reconcile.inherited import Inherited, outdated
+from workflows.reconcile.inherited import Inherited, is_own_key, outdated
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.ownership import describe_foreign_child, includes
 from workflows.reconcile.verdict import Verdict, not_ready
@@ -61,6 +61,7 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
         or _check_push(order, content, seen)
         or _check_foreign_secret(order, seen)
         or _check_fetch(order, content, seen)
+        or _check_explicit_metadata(order, seen)
         or _check_readable(content)
         or _delivered(order, content, seen.now)
     )
@@ -68,7 +69,7 @@ def decide_publish(order: ServiceOrder, generation: int, content: LoginContent |
 
 def _check_source(order: ServiceOrder, content: LoginContent, seen: Seen) -> Decision | None:
     """Requests a write of the source Secret. Returns None once that contains the credential."""
-    source = order.inherited.onto(delivery.source_secret(order))
+    source = order.source_metadata.onto(delivery.source_secret(order))
     source_with_deferral = legacy.with_deferral_recorded(source, order, seen)
     return _write_if_different(order, source_with_deferral, seen, content.source)
 
@@ -140,7 +141,7 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Deci
     # Copy the order's labels and annotations, unless that alone would trigger a fetch after an upgrade.
     needs_no_fetch = not stale_keys and external is not None and not outdated(external.metadata, fetch)
     if not (needs_no_fetch and legacy.is_metadata_deferred(order, seen)):
-        fetch = order.inherited.onto(fetch)
+        fetch = order.secret_metadata.onto(fetch)
     if (decision := _write_if_different(order, fetch, seen)) is not None:
         return decision
     if not stale_keys:
@@ -185,6 +186,21 @@ def _push_again(pushed: Child, external: Child | None, consumer: Child | None, n
     if now - datetime.fromisoformat(fetched_at) < _STALE_PAUSE:
         return ()
     return (annotate(reference_to(pushed), delivery.PUSH_AGAIN, fetched_at),)
+
+
+def _check_explicit_metadata(order: ServiceOrder, seen: Seen) -> Decision | None:
+    """Waits until External Secrets has copied the labels and annotations of `spec.secret` to the consumer Secret."""
+    secret = delivery.consumer(order.ref)
+    consumer = seen.of(secret)
+    assert consumer is not None
+    meta = consumer.metadata
+    if includes(meta.labels, order.explicit.labels) and includes(meta.annotations, order.explicit.annotations):
+        return None
+    fetch = delivery.external_reference(order.ref)
+    return _wait(
+        f"{mention(secret)} contains the current credential, but lacks labels or annotations from spec.secret."
+        f" Waiting for the next sync of {mention(fetch)}{ready_detail(seen.of(fetch))}"
+    )
 
 
 def _check_readable(content: LoginContent) -> Decision | None:
@@ -260,8 +276,8 @@ def _needs_only_owner_references(order: ServiceOrder, live: Child, wanted: Body)
 
 def _without_own_labels(wanted: Body) -> Body:
     """Returns the manifest without the two labels that name its order. Labels that are copied from the order stay."""
-    inherited = Inherited(labels=Inherited.of(wanted["metadata"]).labels)
-    return inherited.onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
+    copied = {key: value for key, value in wanted["metadata"]["labels"].items() if not is_own_key(key)}
+    return Inherited(labels=copied).onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
 
 
 def _apply(manifest: Body) -> Decision:

@@ -1,0 +1,22 @@
+# spec.secret.labels and spec.secret.annotations, which every kind that delivers a Secret has.
+create:
+  - {case: labels and annotations, set: {spec.secret: &both {labels: {app.kubernetes.io/instance: shop, notc5c3.io/a: "", c5c3.io: A_b}, annotations: {a: "{{ .password }}\n"}}}, admitted: true, reads: {spec.secret: *both}}
+  - {case: no labels or annotations, set: {spec.secret: {labels: {}, annotations: {}}}, admitted: true}
+  - {case: a label value with a space, set: {spec.secret.labels.a: b c}, refused: should match, field: spec.secret.labels.a}
+  - {case: a label value of 64 characters, set: {spec.secret.labels.a: !times [64, x]}, refused: Too long, field: spec.secret.labels.a}
+  - {case: annotations of 8192 characters, set: {spec.secret.annotations: {a: !times [4095, x], b: !times [4095, x]}}, admitted: true}
+  - {case: annotations of 8193 characters, set: {spec.secret.annotations: {a: !times [4095, x], b: !times [4096, x]}}, refused: at most 8192 characters, field: spec.secret.annotations}
+  - {case: 33 labels, set: {spec.secret.labels: &many {k0: x, k1: x, k2: x, k3: x, k4: x, k5: x, k6: x, k7: x, k8: x, k9: x, k10: x, k11: x, k12: x, k13: x, k14: x, k15: x, k16: x, k17: x, k18: x, k19: x, k20: x, k21: x, k22: x, k23: x, k24: x, k25: x, k26: x, k27: x, k28: x, k29: x, k30: x, k31: x, k32: x}}, refused: Too many, field: spec.secret.labels}
+  - {case: labels with a space in a key, set: {spec.secret.labels: {a b: x}}, refused: secret.labels has an invalid key, field: spec.secret.labels}
+  - {case: labels with a name of 64 characters, set: {spec.secret.labels: {!times [64, x] : x}}, refused: secret.labels has an invalid key, field: spec.secret.labels}
+  - {case: labels with a prefix of 254 characters, set: {spec.secret.labels: {!times [1, /a, !times [254, x]] : x}}, refused: secret.labels has an invalid key, field: spec.secret.labels}
+  - {case: labels with an uppercase prefix, set: {spec.secret.labels: {C5C3.io/a: x}}, refused: secret.labels has an invalid key, field: spec.secret.labels}
+  - {case: labels with our domain, set: {spec.secret.labels: {c5c3.io/a: x}}, refused: secret.labels cannot have keys, field: spec.secret.labels}
+  - {case: labels with a subdomain of External Secrets, set: {spec.secret.labels: {reconcile.external-secrets.io/managed: x}}, refused: secret.labels cannot have keys, field: spec.secret.labels}
+  - {case: 33 annotations, set: {spec.secret.annotations: *many}, refused: Too many, field: spec.secret.annotations}
+  - {case: annotations with a space in a key, set: {spec.secret.annotations: {a b: x}}, refused: secret.annotations has an invalid key, field: spec.secret.annotations}
+  - {case: annotations with a name of 64 characters, set: {spec.secret.annotations: {!times [64, x] : x}}, refused: secret.annotations has an invalid key, field: spec.secret.annotations}
+  - {case: annotations with a prefix of 254 characters, set: {spec.secret.annotations: {!times [1, /a, !times [254, x]] : x}}, refused: secret.annotations has an invalid key, field: spec.secret.annotations}
+  - {case: annotations with an uppercase prefix, set: {spec.secret.annotations: {C5C3.io/a: x}}, refused: secret.annotations has an invalid key, field: spec.secret.annotations}
+  - {case: annotations with our domain, set: {spec.secret.annotations: {c5c3.io/a: x}}, refused: secret.annotations cannot have keys, field: spec.secret.annotations}
+  - {case: annotations with a subdomain of External Secrets, set: {spec.secret.annotations: {reconcile.external-secrets.io/managed: x}}, refused: secret.annotations cannot have keys, field: spec.secret.annotations}
