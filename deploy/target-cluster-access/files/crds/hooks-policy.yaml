@@ -1,0 +1,1 @@
+../../../crds/hooks-policy.yaml
