@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from tests.support.stories.tenants import story_test
 from worker.cli.doctor.orders import leftovers
-from workflows.api.kinds import LEASE
+from workflows.api.kinds import LEASE, SECRET
+from workflows.keystoneservice.manifests import labels, prefix
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -34,6 +35,18 @@ async def test_order_of_an_unregistered_cluster_is_revoked_with_that_clusters_na
     (check,) = await leftovers.children(story.world.clusters, REGISTRY)
     assert "Retire a cluster" in check.remedy
     assert check.remedy.endswith("c5c3-orders revoke team-a@edge-9")
+
+
+@story_test
+async def test_replicated_secrets_of_a_deleted_service_are_not_its_children(story):
+    async def findings_with(name):
+        meta = {"name": name, "namespace": story.plane, "labels": labels(story.service)}
+        await story.admin.create(SECRET, {"metadata": meta})
+        return (await leftovers.search(story.world.clusters, REGISTRY)).left
+
+    for copy in ("billing-credentials", "renamed", f"{prefix(story.service)}source"):
+        assert not await findings_with(copy)
+    assert await findings_with(f"{prefix(story.service)}password-v1")
 
 
 def test_every_kind_with_a_teardown_says_what_it_deletes():
