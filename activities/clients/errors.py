@@ -5,6 +5,7 @@ No error carries a request body, a header or a token, because its text may reach
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from types import MappingProxyType
@@ -14,6 +15,8 @@ from typing import Any
 _TRANSIENT = frozenset({408, 409, 410, 429, 500, 502, 503, 504})
 # Statuses from an OpenBao node that is not active, or not yet.
 _STANDBY = frozenset({307, 308, 412, 472, 473})
+# Only the API server's wording identifies a denial, because each policy and webhook chooses its own status.
+_DENIAL = re.compile(r"ValidatingAdmissionPolicy '.*' denied request|admission webhook \".*\" denied the request")
 
 
 class Failure(Exception):
@@ -41,6 +44,11 @@ class ClusterError(Failure):
     def transient(self) -> bool:
         """True if the same request may succeed later."""
         return self.status == 0 or self.status in _TRANSIENT
+
+    @property
+    def denied(self) -> bool:
+        """True if an admission policy or webhook has denied the request."""
+        return _DENIAL.search(str(self)) is not None
 
     @property
     def absent(self) -> bool:
@@ -111,11 +119,16 @@ class UsersStay(OpenBaoError):
 
 
 @contextmanager
-def error_context(purpose: str) -> Iterator[None]:
-    """Puts the purpose, if any, before the text of a `ClusterError` raised in the block."""
+def error_context(purpose: str, if_denied: str = "") -> Iterator[None]:
+    """Puts the purpose, if any, before the text of a `ClusterError` raised in the block.
+
+    if_denied  advice to append if an admission policy has denied the request
+    """
     try:
         yield
     except ClusterError as error:
         if purpose:
             error.args = (f"{purpose}: {error}",)
+        if if_denied and error.denied:
+            error.args = (f"{str(error).rstrip().removesuffix('.')}. {if_denied}",)
         raise

@@ -49,7 +49,7 @@ async def consumer_of(ctx: StepContext, block: LoginSecretSpec | None, secret: s
     """
     cloud = Cloud.of(ctx.plane, ctx.inputs.ref.cluster)
     authority = await _delivered_authority(ctx)
-    if block is not None:
+    if block is not None and not block.has_only_metadata:  # a label must not change the data and restart workloads
         ca_file = block.ca_file if authority else ""
         cloud = replace(cloud, name=block.cloud_name or cloud.name, ca_file=ca_file)
     elif not ctx.plane.external and cloud.interface != "internal":

@@ -17,6 +17,11 @@ class SecretMetadata(Model):
     labels: dict[str, str] = Field(default_factory=dict)
     annotations: dict[str, str] = Field(default_factory=dict)
 
+    @property
+    def has_only_metadata(self) -> bool:
+        """True if `spec.secret` sets labels or annotations, and none of the fields that affect the Secret's data."""
+        return bool(self.model_fields_set) and self.model_fields_set <= {"labels", "annotations"}
+
 
 class SecretSpec(SecretMetadata):
     """The further formats of a delivered Secret. `caFile` is the path at which consumers mount its CA certificate."""

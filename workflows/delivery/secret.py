@@ -24,6 +24,10 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, not_ready
 DELIVERY_READY = "DeliveryReady"
 DELIVERY_REFUSED = "DeliveryRefused"
 
+POLICY_ADVICE = "If the policy requires a label, add it to spec.secret.labels"
+"""`explain` recognizes a denied Secret by these words, because its reason is that of any failed request."""
+IF_DENIED = f"{POLICY_ADVICE}. Add a required annotation to spec.secret.annotations"
+
 _DELIVERING = (
     kinds.KEYSTONE_USER,
     kinds.KEYSTONE_APPLICATION_CREDENTIAL,
@@ -85,7 +89,7 @@ def decide_secret(wanted: WantedSecret, live: Child | None, *, waiting: str, log
             return None
         if live.immutable and not has_data:  # the metadata of an immutable Secret can still be written
             return _refused(describe_immutable(wanted.body))
-    apply = write(Act.APPLY, wanted.body, log=log, context=f"delivering {mention(wanted.body)}")
+    apply = write(Act.APPLY, wanted.body, log=log, context=f"delivering {mention(wanted.body)}", if_denied=IF_DENIED)
     return Decision(verdict=not_ready(DELIVERY_READY, waiting, _describe_outdated(wanted, live)), writes=(apply,))
 
 

@@ -34,7 +34,7 @@ _REASONS = reasons_by_phase(
 )
 
 FindDelay = Callable[[Child, Seen], schedule.Delay | None]
-"""Returns what a scheduled rotation of this User's password has to wait for, or None."""
+"""Returns what a rotation of this User's password has to wait for, or None."""
 
 
 @dataclass(frozen=True)
@@ -67,7 +67,7 @@ class UserOrder:
         """Returns the generation of the password that the User is to have."""
         wanted = schedule.wanted_generation(self.children, self.spec, self.status, self.delivered, seen)
         if self.inputs.order.paused:
-            return schedule.Wanted(wanted.lowest, is_due=False)
+            return schedule.Wanted(max(wanted.lowest, wanted.requested))
         return wanted
 
 
@@ -94,14 +94,15 @@ def decide(order: UserOrder, find_delay: FindDelay, seen: Seen) -> Decision:
     """Returns the order's condition, its new status and the next writes."""
     children = order.children
     live = children.own(KORC_USER, "user", seen)
-    generation, is_due = order.wanted(seen)
+    wanted = order.wanted(seen)
+    generation = wanted.lowest
     delay = None
-    if live is not None and is_due:
+    if live is not None and wanted.highest > generation:
         # An expired password does not wait: nothing can use it, and its delivery is no longer repaired.
         if not passwords.has_expired(live, seen.now):
             delay = find_delay(live, seen)
         if delay is None:
-            generation += 1
+            generation = wanted.highest
 
     user = provisioning.decide_probed(order.inputs.ref, _user(order, generation), seen)
     applied = passwords.decide_applied(order.inputs.ref, children, generation, live, seen.now)
@@ -190,7 +191,8 @@ def _rotation_refused(user: Child, status: KeystoneUserStatus) -> Decision:
 
 
 def _provisioned(order: UserOrder, status: KeystoneUserStatus, delay: schedule.Delay | None, seen: Seen) -> Decision:
-    waits = f"; the scheduled password rotation waits until {delay.until}" if delay else ""
+    cause = "requested" if order.wanted(seen).requested else "scheduled"
+    waits = f"; the {cause} password rotation waits until {delay.until}" if delay else ""
     verdict = Verdict(
         type=reasons.USER_READY,
         status=True,

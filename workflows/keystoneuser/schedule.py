@@ -1,7 +1,8 @@
 """Decides which generation of its password a KeystoneUser is to have, by the rules of `workflows.logins.schedule`.
 
 The old password ends at once. So the schedule waits until nothing depends on it and the new one can be delivered. A
-raised generation and a lost password do not wait.
+plain `rotate` waits only until the Secrets can be written. `rotate --now`, a generation that is raised in the spec, and
+a lost password do not wait.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from workflows.declaration.references import Spec
 from workflows.delivery.backup import Delivery, decide_delivery
 from workflows.delivery.external_secrets import preflight
 from workflows.logins import passwords
-from workflows.logins.schedule import RotationCause, is_due, next_rotation, rotation_cause
+from workflows.logins.schedule import RotationCause, is_due, is_revoked, next_rotation, rotation_cause
 from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
@@ -29,9 +30,9 @@ from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
 
 @dataclass(frozen=True)
 class Delay:
-    """Why a scheduled rotation cannot begin yet.
+    """Why a rotation cannot begin yet.
 
-    until  completes the message "the scheduled password rotation waits until"
+    until  completes the message "the … password rotation waits until"
     """
 
     until: str
@@ -43,12 +44,19 @@ class Delay:
 class Wanted(NamedTuple):
     """The generation of its password that the User is to have.
 
-    lowest  the generation that the User gets in any case
-    is_due  True if the schedule asks for generation `lowest + 1`, which the User gets unless a `Delay` prevents it
+    lowest     the generation that the User gets in any case
+    is_due     True if the schedule asks for generation `lowest + 1`
+    requested  the higher generation that a plain `rotate` asks for, or 0
     """
 
     lowest: int
     is_due: bool = False
+    requested: int = 0
+
+    @property
+    def highest(self) -> int:
+        """The generation that the User gets unless a `Delay` prevents it."""
+        return self.lowest + 1 if self.is_due else max(self.lowest, self.requested)
 
 
 def wanted_generation(
@@ -65,7 +73,13 @@ def wanted_generation(
     scheduled = is_due(children, user, at, status.password_generation, seen.now)
     cause = rotation_cause(children, user, delivered, seen, requested=highest_requested > current, scheduled=scheduled)
     if cause is RotationCause.REQUESTED:
-        return Wanted(highest_requested)
+        if (
+            spec.password_generation > current
+            or is_revoked(user)
+            or passwords.is_unusable(children, user, delivered, seen)
+        ):
+            return Wanted(highest_requested)
+        return Wanted(current, requested=highest_requested)
     if cause is RotationCause.UNUSABLE:
         return Wanted(current + 1)
     return Wanted(current, is_due=cause is RotationCause.SCHEDULED)
@@ -89,9 +103,14 @@ def delay(
     verdict = decide_delivery(delivery, seen).verdict
     if not verdict.status:
         return _until_delivered(verdict)
-    if unwritable:
-        return Delay(f"the next password can be delivered. {unwritable}", FROZEN_SECONDS)
-    return _until_pushed_again(delivery, user, seen)
+    return until_writable(unwritable) or _until_pushed_again(delivery, user, seen)
+
+
+def until_writable(unwritable: str) -> Delay | None:
+    """Returns the delay for this reason why a Secret cannot be written. None if the reason is empty."""
+    if not unwritable:
+        return None
+    return Delay(f"the next password can be delivered. {unwritable.removesuffix('.')}", FROZEN_SECONDS)
 
 
 def _until_delivered(verdict: Verdict) -> Delay:

@@ -1,7 +1,7 @@
 """Decides when a user needs a new password, for a KeystoneUser and for the account of a KeystoneService.
 
 Keystone holds one password for each user, so a new one ends the old one at once. Each kind therefore checks that it
-could deliver a password before a scheduled rotation begins. The kinds also keep their own status fields and their own
+could deliver a password before a rotation begins. The kinds also keep their own status fields and their own
 annotation for a request, and pass the values to these functions.
 """
 
@@ -12,7 +12,7 @@ from enum import Enum
 
 from workflows.api.child import Child
 from workflows.api.rotation import Schedule, whole_seconds
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import Manifests, revoked
 from workflows.keystone import korc
 from workflows.logins import passwords
 from workflows.reconcile.observed import Body, Seen
@@ -47,6 +47,11 @@ def rotation_cause(
     if scheduled:
         return RotationCause.SCHEDULED
     return RotationCause.NONE
+
+
+def is_revoked(user: Child) -> bool:
+    """True if `rotate --now` has asked to end the User's current password, even if no other can be delivered."""
+    return revoked(user) >= passwords.generation_of(user)
 
 
 def next_rotation(

@@ -30,9 +30,10 @@ class Act(Enum):
 class Write:
     """A write that a decision requests. `namespace` and `name` identify the child; a claim has the Lease's name.
 
-    exact    the write fails if the object has changed since it was read
-    log      a line to log after the write
-    context  the prefix of the error message if the write fails
+    exact      the write fails if the object has changed since it was read
+    log        a line to log after the write
+    context    the prefix of the error message if the write fails
+    if_denied  advice for the end of that message if an admission policy denies the write
     """
 
     act: Act
@@ -43,6 +44,7 @@ class Write:
     exact: bool = False
     log: str = ""
     context: str = ""
+    if_denied: str = ""
 
     @property
     def key(self) -> Key:
@@ -68,11 +70,21 @@ class Decision:
         return Outcome(verdicts=(self.verdict,), fields=self.fields)
 
 
-def write(act: Act, wanted: Body, *, exact: bool = False, log: str = "", context: str = "") -> Write:
+def write(
+    act: Act, wanted: Body, *, exact: bool = False, log: str = "", context: str = "", if_denied: str = ""
+) -> Write:
     """Returns a write of this manifest. `Write` describes the options."""
     kind, namespace, name = Key.of(wanted)
     return Write(
-        act=act, kind=kind, namespace=namespace, name=name, body=dict(wanted), exact=exact, log=log, context=context
+        act=act,
+        kind=kind,
+        namespace=namespace,
+        name=name,
+        body=dict(wanted),
+        exact=exact,
+        log=log,
+        context=context,
+        if_denied=if_denied,
     )
 
 

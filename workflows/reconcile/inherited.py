@@ -62,17 +62,13 @@ class Inherited(Model):
 
 
 def outdated(live: Meta, wanted: Body) -> bool:
-    """True if the object still has a label or annotation that was removed from the order."""
-    return any(removed_keys(live, wanted, field) for field in _FIELDS)
-
-
-def removed_keys(live: Meta, wanted: Body, field: str) -> list[str]:
-    """Returns the inherited and explicit keys that the manifest no longer has. Other managers' keys do not count.
-
-    field  "labels" or "annotations"
-    """
-    unwanted = (key for key in getattr(live, field) if key not in wanted["metadata"].get(field, {}))
-    return [key for key in unwanted if not is_own_key(key) and _was_applied_by_us(live, field, key)]
+    """True if the object still has a key that was removed from the order. Other managers' keys do not count."""
+    for field in _FIELDS:
+        for key in getattr(live, field):
+            is_wanted = key in wanted["metadata"].get(field, {})
+            if not is_wanted and not is_own_key(key) and _was_applied_by_us(live, field, key):
+                return True
+    return False
 
 
 def is_own_key(key: str) -> bool:

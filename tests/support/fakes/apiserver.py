@@ -98,6 +98,9 @@ class FakeApiServer(Cluster):
                 raise Conflict(f"creating {'/'.join(place)}", 409, "AlreadyExists", "it exists")
             return self._create(kind, place, body, (manager, "Update"))
         if method == "PATCH" and "apply" in (content_type or "") and sub is None:
+            if "dryRun" in query:
+                _check_mutable(live or {}, body)
+                return body
             return self._apply(kind, place, body, manager, force=query["force"] == "true")
         if live is None:
             raise ClusterError(f"{method} {'/'.join(place)}", 404, "NotFound", "it does not exist")

@@ -21,6 +21,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes.conditions import condition, now
 from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET, Kind
+from workflows.reconcile.inherited import is_own_key
 
 FINALIZER = "pushsecret.externalsecrets.io/finalizer"
 FETCH_FINALIZER = "externalsecrets.external-secrets.io/externalsecret-cleanup"
@@ -97,7 +98,24 @@ class FakeExternalSecrets:
             await self.cluster.update(SECRET, {**there, "metadata": owned, "data": data})
         elif there.get("data") != data:
             await self.cluster.update(SECRET, {**there, "data": data})
+        if "template" not in target:
+            await self._copy_metadata(meta, target["name"])
         return values
+
+    async def _copy_metadata(self, meta: Object, name: str) -> None:
+        """Copies the keys that come from the order. Unlike the real controller, it never removes one."""
+        copied = {
+            part: {key: value for key, value in (meta.get(part) or {}).items() if not is_own_key(key)}
+            for part in ("labels", "annotations")
+        }
+        if any(copied.values()):
+            query = {"fieldManager": f"externalsecrets.external-secrets.io/{meta['name']}"}
+            request: Object = {
+                "body": {"metadata": copied},
+                "query": query,
+                "content_type": "application/merge-patch+json",
+            }
+            await self.cluster._request("PATCH", SECRET, self.namespace, name, **request)
 
     async def report_fetch(self, live: Object, at: str = "") -> Object:
         """The second half of a fetch."""

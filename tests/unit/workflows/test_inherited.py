@@ -4,12 +4,22 @@ from __future__ import annotations
 
 from activities.orders.parsing import parse_order
 from workflows.api.orders.mariadbdatabase import REFRESH
+from workflows.delivery.secret import delivered_secret
 from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen
 
 
 def seen(**metadata: dict[str, str]) -> OrderSeen:
     return parse_order({"metadata": {"uid": "u", "resourceVersion": "1", **metadata}}, "finalizer", 600)
+
+
+def test_explicit_labels_override_inherited_ones_but_not_those_of_the_operator() -> None:
+    own = "c5c3.io/rabbitmqvhost-name"
+    spec = {"secret": {"labels": {"team": "explicit", own: "other"}}}
+    order = seen(labels={"team": "inherited", "tier": "inherited"}).model_copy(update={"spec": spec})
+    secret = delivered_secret(OrderRef.parse("RabbitMQVhost:team-a/jobs"), "u", "", order.secret_metadata)
+    assert secret["metadata"]["labels"].items() >= {"team": "explicit", "tier": "inherited", own: "jobs"}.items()
 
 
 def test_largest_annotations_of_an_order_are_not_copied_to_its_secrets() -> None:

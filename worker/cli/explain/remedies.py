@@ -11,6 +11,7 @@ from importlib import resources
 import yaml
 
 from worker.cli import FILES
+from workflows.delivery.secret import POLICY_ADVICE
 from workflows.reconcile.order import OrderRef
 
 PLACEHOLDERS = {
@@ -77,8 +78,21 @@ class Chapter:
     kinds: list[str] = field(default_factory=list)
 
 
-def remedy(kind: str, condition: str, reason: str) -> Remedy | None:
+_DENIED_SECRET = Remedy(
+    meaning="An admission policy denies a Secret in the order's namespace.",
+    help=(
+        "Add the labels or annotations that the policy requires, as the message describes. If the policy has other"
+        " requirements, ask your platform team to exempt the Secret."
+    ),
+    who="tenant",
+    see="how-to/consumers.md#labels-and-annotations",
+)
+
+
+def remedy(kind: str, condition: str, reason: str, message: str = "") -> Remedy | None:
     """Returns the entry that fits this kind and condition best. None if no kind has the reason."""
+    if POLICY_ADVICE in message:
+        return _DENIED_SECRET
 
     def misfit(entry: tuple[Chapter, ReasonTable]) -> tuple[bool, bool, bool, bool]:
         chapter, table = entry

@@ -165,7 +165,7 @@ def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> Ex
         since=condition.last_transition_time,
         stale=condition.observed_generation not in (None, generation),
     )
-    row = remedy(ref.kind, condition.type, condition.reason)
+    row = remedy(ref.kind, condition.type, condition.reason, condition.message)
     if condition.status == "True" or row is None:
         return without_remedy
     return without_remedy.model_copy(

@@ -6,7 +6,7 @@ from activities.clients.kube.cluster import Object
 from worker.cli.restore.inventory import order_of
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_USER, KEYSTONE_SERVICE, KORC_APPLICATION_CREDENTIAL, KORC_USER, SECRET
-from workflows.children.manifests import REQUESTED, requested
+from workflows.children.manifests import REQUESTED, REVOKED, requested
 from workflows.delivery.overlap import RESTORED
 from workflows.keystone import korc
 from workflows.keystone.provision import adoption
@@ -14,7 +14,7 @@ from workflows.logins import passwords
 
 
 def requesting_password(user: Child) -> Object | None:
-    """Returns the patch that requests a User's next password, as `rotate` does. None for any other child."""
+    """Returns the patch that requests a User's next password, as `rotate --now` does. None for any other child."""
     order = order_of(user)
     if user.kind != KORC_USER or order is None or user.deleting:
         return None
@@ -24,6 +24,7 @@ def requesting_password(user: Child) -> Object | None:
         request = {passwords.GENERATION: ""}
     else:
         request = {REQUESTED: str(max(passwords.generation_of(user) + 1, requested(user)))}
+    request[REVOKED] = str(passwords.generation_of(user))  # it may no longer work, so it is not worth a wait
     if request.items() <= user.metadata.annotations.items():
         return None
     return {"metadata": {"annotations": request}}

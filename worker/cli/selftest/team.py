@@ -172,7 +172,7 @@ def _cause(order: Order) -> str:
 def _remedy(order: Order) -> Remedy | None:
     for condition in orders.conditions_of(order.raw):
         if condition.reason == order.reason:
-            return remedy(order.kind, condition.type, condition.reason)
+            return remedy(order.kind, condition.type, condition.reason, condition.message)
     return None
 
 

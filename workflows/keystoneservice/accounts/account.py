@@ -95,13 +95,21 @@ def admin_refusal(order: ServiceOrder, account: Account, *, may_own: bool) -> De
 
 
 def decide_account(
-    order: ServiceOrder, account: Account | None, status: AccountStatus, seen: Seen, sweep: Removing, former: str = ""
+    order: ServiceOrder,
+    account: Account | None,
+    status: AccountStatus,
+    seen: Seen,
+    sweep: Removing,
+    former: str = "",
+    *,
+    unwritable: str = "",
 ) -> Decision:
     """Returns the account's condition, its new status and the next writes.
 
-    status  the order's current `status.account`
-    sweep   the removal of the children that the spec does not declare
-    former  names the children of an earlier spec that have to be removed first, if there are any
+    status      the order's current `status.account`
+    sweep       the removal of the children that the spec does not declare
+    former      names the children of an earlier spec that have to be removed first, if there are any
+    unwritable  why a dry run could not write the next password to a Secret, or empty
     """
     if account is None:
         remark = unknown.describe(_unknown_children(order, seen))
@@ -116,7 +124,7 @@ def decide_account(
         verdict = not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message)
         return Decision(verdict=verdict, writes=sweep.writes)
 
-    password = wanted_password(order, account, status, seen, sweeping=bool(sweep.left))
+    password = wanted_password(order, account, status, seen, sweeping=bool(sweep.left), unwritable=unwritable)
     states = _states(order, account, password, domain, seen)
     decision = (
         _blocked(order, states, password, seen.now)

@@ -21,7 +21,7 @@ from workflows.keystoneservice.accounts.roles import decide_roles
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords
-from workflows.logins.schedule import RotationCause, rotation_cause
+from workflows.logins.schedule import RotationCause, is_revoked, rotation_cause
 from workflows.reconcile.decision import Decision, Write, annotate
 from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.verdict import not_ready
@@ -39,7 +39,7 @@ class WantedPassword:
     cause       why a new password is needed, whether or not it can be made now
     delayed     a new password is needed, but has to wait, so `generation` is still the current one
     preflight   the condition and the writes while it waits for the preflight
-    obstacle    the message while a scheduled rotation waits for an immutable Secret. The account stays Ready
+    obstacle    the message while a rotation waits for a Secret that cannot be written. The account stays Ready
     """
 
     generation: int
@@ -51,11 +51,12 @@ class WantedPassword:
 
 
 def wanted_password(
-    order: ServiceOrder, account: Account, status: AccountStatus, seen: Seen, *, sweeping: bool
+    order: ServiceOrder, account: Account, status: AccountStatus, seen: Seen, *, sweeping: bool, unwritable: str = ""
 ) -> WantedPassword:
     """Returns the User's current generation, or the next one if it is needed and could be delivered.
 
-    sweeping  undeclared children are still being removed
+    sweeping    undeclared children are still being removed
+    unwritable  why a dry run could not write the next password to a Secret, or empty
     """
     user = order.children.own(KORC_USER, "user", seen)
     if user is None:  # a new account
@@ -80,14 +81,18 @@ def wanted_password(
     delayed = replace(current, delayed=True)
     if sweeping or blocking(decide_roles(order, account, seen)):
         return delayed  # AccountReady is False meanwhile, and the workflow then skips the step that delivers
-    if cause is RotationCause.SCHEDULED:
-        # Only the schedule waits for a person to delete the Secret. A leaked or lost password must be replaced anyway.
-        obstacle = _describe_immutable_secret(order, account, seen)
-        if obstacle:
-            return replace(delayed, obstacle=obstacle)
+    successor = WantedPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
+    if not _is_worth_keeping(order, user, seen):
+        return successor
+    if unwritable and is_revoked(user):
+        return successor  # the preflight is skipped too, because it cannot pass without a write to the Secret
+    if unwritable:
+        which = "scheduled" if cause is RotationCause.SCHEDULED else "requested"
+        waits = f"The {which} password rotation waits until the next password can be delivered."
+        return replace(delayed, obstacle=f"{waits} {unwritable}.")
     if unfinished := _decide_preflight(order, user, seen):
         return replace(delayed, preflight=unfinished)  # OpenBao or External Secrets may be down
-    return WantedPassword(generation=generation + 1, annotation=str(generation + 1), cause=cause)
+    return successor
 
 
 def is_requested(user: Child) -> bool:
@@ -111,15 +116,12 @@ def fetch_has_failed(order: ServiceOrder, seen: Seen) -> bool:
     return external is not None and not is_true(external.status.conditions, "Ready")
 
 
-def _describe_immutable_secret(order: ServiceOrder, account: Account, seen: Seen) -> str:
-    """Names a Secret of the delivery that cannot take another password. Empty if there is none."""
-    if not account.delivers_password:
-        return ""
-    for body in (delivery.source_secret(order), delivery.consumer(order.ref)):
-        secret = seen.of(body)
-        if secret is not None and secret.immutable:
-            return f"The scheduled password rotation waits because {mention(body)} is immutable. Delete that Secret."
-    return ""
+def _is_worth_keeping(order: ServiceOrder, user: Child, seen: Seen) -> bool:
+    """False if the current password is lost, expired or not to be trusted, so that waiting would protect nothing."""
+    current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
+    if current is None or passwords.has_expired(user, seen.now):
+        return False
+    return not passwords.is_unusable(order.children, user, delivery.consumer(order.ref), seen)
 
 
 def _decide_preflight(order: ServiceOrder, user: Child, seen: Seen) -> Decision | None:
@@ -128,11 +130,7 @@ def _decide_preflight(order: ServiceOrder, user: Child, seen: Seen) -> Decision 
     It returns None once that fetch has succeeded, or if clients have no working password to lose.
     """
     current = seen.of(delivery.password_secret(order, passwords.generation_of(user)))
-    if current is None or passwords.has_expired(user, seen.now):
-        return None  # the password is lost or no longer works, so waiting would protect nothing
-    if passwords.is_unusable(order.children, user, delivery.consumer(order.ref), seen):
-        return None  # it may never have worked, or an earlier order's owner knows it
-
+    assert current is not None
     fetch = delivery.external_reference(order.ref)
     if not seen.has_read(fetch):  # the request arrived during this step, and causes another reconciliation
         return _wait(fetch, "")

@@ -11,13 +11,15 @@ import hashlib
 from collections.abc import Collection, Mapping, Sequence
 
 from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET
+from workflows.api.meta import Meta
 from workflows.api.orders.keystoneservice import Account
 from workflows.delivery.external_secrets import push_spec
 from workflows.delivery.secret import delivered_name, delivered_reference
-from workflows.keystoneservice.manifests import Body, ServiceOrder, metadata, prefix
+from workflows.keystoneservice.manifests import Body, ServiceOrder, labels, metadata, prefix
 from workflows.logins import clouds, formats, passwords
 from workflows.logins.clouds import Cloud
-from workflows.reconcile.observed import reference
+from workflows.reconcile.inherited import is_own_key
+from workflows.reconcile.observed import Seen, reference
 from workflows.reconcile.order import OrderRef
 
 _PASSWORD_KEYS = ("password", clouds.DOCUMENT)
@@ -134,3 +136,31 @@ def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequen
     }
     meta = metadata(order, consumer_name(order.ref), order.ref.namespace, {FORCE_SYNC: f"{content}/{synced}"})
     return {"kind": EXTERNAL_SECRET, "metadata": meta, "spec": spec}
+
+
+def fetched_secret(order: ServiceOrder, seen: Seen) -> Body:
+    """Predicts the metadata that External Secrets writes to the consumer Secret, for a dry run.
+
+    If that Secret exists, the result is a merge patch, in which None removes a key.
+    """
+    secret = consumer(order.ref)
+    own_labels = {**labels(order.ref), "reconcile.external-secrets.io/managed": "true"}
+    secret = order.secret_metadata.onto({**secret, "metadata": {**secret["metadata"], "labels": own_labels}})
+    meta = secret["metadata"]
+    if live := seen.of(secret):
+        for field in ("labels", "annotations"):
+            meta[field] = dict.fromkeys(_copied_keys(live.metadata, field)) | meta.get(field, {})
+    elif external := seen.of(external_reference(order.ref)):
+        owner = {"apiVersion": EXTERNAL_SECRET.api_version, "kind": EXTERNAL_SECRET.kind, "controller": True}
+        meta["ownerReferences"] = [{**owner, "name": external.metadata.name, "uid": external.metadata.uid}]
+    return secret
+
+
+def _copied_keys(secret: Meta, field: str) -> list[str]:
+    """Returns the order's labels or annotations that External Secrets has copied. Each sync replaces all of them."""
+    keys = []
+    for entry in secret.managed_fields:
+        if entry.get("manager", "").startswith("externalsecrets.external-secrets.io/"):
+            owned = entry.get("fieldsV1", {}).get("f:metadata", {}).get(f"f:{field}", {})
+            keys += [key for key in getattr(secret, field) if f"f:{key}" in owned and not is_own_key(key)]
+    return keys

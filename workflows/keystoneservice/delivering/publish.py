@@ -12,10 +12,10 @@ from datetime import datetime, timedelta
 
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET
-from workflows.api.meta import Model, is_true
+from workflows.api.meta import Model, find, is_true
 from workflows.children.state import Phase, as_declared, foreign_or_deleting
 from workflows.delivery.external_secrets import ready_detail, source_deleted
-from workflows.delivery.secret import describe_foreign, is_another_orders
+from workflows.delivery.secret import POLICY_ADVICE, describe_foreign, is_another_orders
 from workflows.keystoneservice import legacy, reasons
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.manifests import ServiceOrder
@@ -25,6 +25,11 @@ from workflows.reconcile.inherited import Inherited, is_own_key, outdated
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.ownership import describe_foreign_child, includes
 from workflows.reconcile.verdict import Verdict, not_ready
+
+IF_SOURCE_DENIED = (
+    f"{POLICY_ADVICE}. Add a required annotation to the order's metadata.annotations, because this internal Secret"
+    " does not get spec.secret.annotations"
+)
 
 _STALE_PAUSE = timedelta(seconds=10)
 _OVERDUE = timedelta(minutes=5)
@@ -109,14 +114,21 @@ def _check_foreign_secret(order: ServiceOrder, seen: Seen) -> Decision | None:
 
     External Secrets would silently adopt that Secret, drop its keys, and delete it with the ExternalSecret.
     """
-    if seen.of(delivery.external_reference(order.ref)) is not None:
+    if not is_consumer_foreign(order, seen):
         return None
     consumer = seen.of(delivery.consumer(order.ref))
-    if consumer is None or _was_fetched_for(order, consumer):
-        return None
+    assert consumer is not None
     if is_another_orders(order.ref, consumer.metadata):
         return _error(describe_foreign(order.ref, consumer.metadata))
     return _error(describe_foreign_child(SECRET, order.ref.namespace, delivery.consumer_name(order.ref)))
+
+
+def is_consumer_foreign(order: ServiceOrder, seen: Seen) -> bool:
+    """True if a foreign Secret has the consumer Secret's name, and no ExternalSecret exists that would adopt it."""
+    if seen.of(delivery.external_reference(order.ref)) is not None:
+        return False
+    consumer = seen.of(delivery.consumer(order.ref))
+    return consumer is not None and not _was_fetched_for(order, consumer)
 
 
 def _was_fetched_for(order: ServiceOrder, consumer: Child) -> bool:
@@ -151,6 +163,13 @@ def _check_fetch(order: ServiceOrder, content: LoginContent, seen: Seen) -> Deci
     wait = f"Waiting for the next sync of {mention(fetch)}{ready_detail(external)}"
     message = f"{mention(delivery.consumer(order.ref))} {state}. {wait}"
     return _wait(message, *_push_again(pushed, external, consumer, seen.now))
+
+
+def reports_failed_fetch(order: ServiceOrder, seen: Seen) -> bool:
+    """True if External Secrets has tried to sync the consumer Secret, and has reported an error."""
+    external = seen.of(delivery.external_reference(order.ref))
+    ready = find(external.status.conditions, "Ready") if external else None
+    return ready is not None and ready.status == "False"
 
 
 def _stale_keys(consumer: Child | None, content: LoginContent) -> list[str]:
@@ -281,7 +300,8 @@ def _without_own_labels(wanted: Body) -> Body:
 
 
 def _apply(manifest: Body) -> Decision:
-    return _wait(f"{mention(manifest)} has not been applied yet.", write(Act.APPLY, manifest))
+    advice = IF_SOURCE_DENIED if manifest["kind"] == SECRET else ""
+    return _wait(f"{mention(manifest)} has not been applied yet.", write(Act.APPLY, manifest, if_denied=advice))
 
 
 def _without(metadata: Body, field: str) -> Body:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from activities.delivery import backup
-from activities.keystone import credentials, removal
+from activities.delivery import dry_run
+from activities.delivery.backup import with_values
+from activities.keystone import credentials, logins, removal
 from activities.kinds import controlplane, keystoneapplicationcredential, keystoneroleassignment
 from activities.kinds.rabbitmqvhost import children
 from activities.lockout import passes
@@ -20,7 +22,7 @@ from activities.projection import claims
 from activities.projection.errors import Moved
 from activities.step.context import StepContext
 from tests.support import clock
-from tests.unit.activities.guards.steps import context
+from tests.unit.activities.guards.steps import context, put
 from tests.unit.workflows.guards.objects import (
     ORDER,
     PLANE,
@@ -33,7 +35,8 @@ from tests.unit.workflows.guards.objects import (
     with_spec,
 )
 from tests.unit.workflows.test_database import plane
-from workflows.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_KEYSTONE_GROUP
+from workflows.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_KEYSTONE_GROUP, SECRET
+from workflows.api.secret import LoginSecretSpec
 from workflows.reconcile.observed import reference, reference_to
 from workflows.registry import REGISTRY
 
@@ -75,13 +78,24 @@ async def test_registration_reaches_only_orders_in_its_namespaces(
     assert await ClusterNames(clusters, REGISTRY)._match(Mock(), Mock(), ORDER, "uid-1") is match
 
 
+@pytest.mark.parametrize(("more", "interface"), [({}, "internal"), ({"cloudName": "shop"}, "public")])
+@clock.virtual
+async def test_labels_alone_keep_the_interface_that_an_earlier_release_has_delivered(more, interface: str) -> None:
+    ctx = context()
+    ctx = replace(ctx, inputs=ctx.inputs.model_copy(update={"ref": ORDER.model_copy(update={"cluster": "edge-1"})}))
+    delivered = {"clouds.yaml": '      password: "one"\n    endpoint_type: internal\n'}
+    await put(ctx, with_values(ctx.children.child(SECRET, "source"), delivered))
+    block = LoginSecretSpec.model_validate({"labels": {"team": "a"}, **more})
+    assert (await logins.consumer_of(ctx, block, "one", ctx.plane.namespace)).cloud.interface == interface
+
+
 @clock.virtual
 async def test_foreign_secret_is_not_checked_for_writability() -> None:
     own = secret("source").model_copy(update={"immutable": True})
     body = reference_to(own)
-    delivery = SimpleNamespace(layout=SimpleNamespace(digest_key="password"), source=body, delivered=body)
-    assert "immutable" in await backup.unwritable(context(), delivery, seen(own))
-    assert not await backup.unwritable(context(), delivery, seen(foreign(own)))
+    ctx = context()
+    assert "immutable" in await dry_run.apply(Mock(), body, ctx.marks, seen(own))
+    assert "is not owned by this order" in await dry_run.apply(Mock(), body, ctx.marks, seen(foreign(own)))
 
 
 @clock.virtual

@@ -14,9 +14,11 @@ from tests.support.things import NOW, condition
 from tests.unit.workflows.services.orders import Live, does
 from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
+from workflows.api.secret import SecretMetadata
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.delivering import delivery
 from workflows.keystoneservice.delivering.publish import LoginContent, decide_publish
+from workflows.keystoneservice.legacy import DEFERRED
 from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.observed import Key, fingerprint
@@ -351,6 +353,20 @@ def test_changed_order_labels_resync_the_external_secret_except_right_after_an_u
 
     expect(labelled("7"), "AccountProvisioned")
     waits(labelled("8"), (Act.APPLY, FETCH))
+
+
+def test_explicit_annotations_are_not_deferred_after_an_upgrade_and_are_awaited_on_the_secret() -> None:
+    live = Live()
+    put_delivery(live)
+    inherited = Inherited(labels={"team": "a"})
+    live.reg = replace(live.reg, inherited=inherited, explicit=SecretMetadata(annotations={"note": "{{ x }}"}))
+    source = Inherited(annotations={DEFERRED: inherited.digest}).onto(decide_on(live).writes[0].body)
+    live.put(source, data=content().source)
+    (write,) = decide_on(live).writes
+    assert write.body["metadata"]["annotations"]["note"] == "{{ x }}"
+    assert "template" not in write.body["spec"]["target"]
+    live.put(write.body)
+    assert "lacks labels or annotations" in waits(decide_on(live))
 
 
 def test_keys_of_deployment_tools_are_not_inherited() -> None:

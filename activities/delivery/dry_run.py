@@ -1,0 +1,54 @@
+"""Finds out whether a Secret could take a new password, before a rotation ends the current one.
+
+The write is sent as a dry run, so the API server checks permissions, quotas and admission policies, but stores nothing.
+`apply` and `patch` return why the write would fail, or an empty string.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from activities.clients.errors import ClusterError, error_context
+from activities.clients.kube.cluster import Cluster, Object
+from activities.delivery import passwords
+from activities.delivery.backup import Values
+from workflows.api.kinds import SECRET
+from workflows.reconcile.observed import Body, Key, Seen, mention
+from workflows.reconcile.ownership import Marks
+
+
+def with_next_password(values: Values) -> Values:
+    """Returns the values with another password, because a policy may deny only changes."""
+    return {**values, "password": passwords.new()}
+
+
+async def apply(cluster: Cluster, secret: Object, marks: Marks, seen: Seen, if_denied: str = "") -> str:
+    """Tries to apply the manifest of an order's Secret, which may be missing."""
+    live = seen.of(secret)
+    if live is not None and not marks.own(live.metadata):
+        return describe_foreign(secret)
+    return await _attempt(lambda: cluster.apply(SECRET, secret, force=True, dry_run=True), secret, seen, if_denied)
+
+
+async def patch(cluster: Cluster, secret: Object, seen: Seen, if_denied: str) -> str:
+    """Tries to merge the manifest into an existing Secret. Unlike an apply, that can remove another manager's keys."""
+    change = {"metadata": secret["metadata"], "data": secret["data"]}
+    return await _attempt(lambda: cluster.patch(*Key.of(secret), change, dry_run=True), secret, seen, if_denied)
+
+
+def describe_foreign(secret: Body) -> str:
+    return f"{mention(secret)} is not owned by this order"
+
+
+async def _attempt(request: Callable[[], Awaitable[Object]], secret: Body, seen: Seen, if_denied: str) -> str:
+    live = seen.of(secret)
+    if live is not None and live.immutable:
+        return f"{mention(secret)} is immutable; delete it, and the operator will recreate it"
+    try:
+        with error_context(f"A dry-run write of {mention(secret)} failed", if_denied):
+            await request()
+    except ClusterError as error:
+        if error.transient:
+            raise
+        return str(error)
+    return ""
