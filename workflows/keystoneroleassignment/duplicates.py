@@ -21,6 +21,11 @@ from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Verdict
 
 IS_OLDER = "is older and specifies the same"
+_RENAMED_COPY = (
+    "A likely cause is a renamed copy, such as a Kustomize overlay, whose references still name the original orders."
+    " Check the references of both orders and of any copied application credential, which would have access to the"
+    " original project. Recreate the copies with corrected references, or delete this order if it is redundant."
+)
 
 
 def folded_group(spec: Spec) -> str:
@@ -43,15 +48,19 @@ def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | No
     duplicates = [order for order in _same_role(inputs, siblings) if _same_actor(inputs, order)]
     if not duplicates:
         return None
-    oldest = membership.first_in_line(duplicates)["metadata"]["name"]
-    if oldest == inputs.ref.name:
+    oldest = membership.first_in_line(duplicates)["metadata"]
+    if oldest["name"] == inputs.ref.name:
         return None
     actor = "group" if "group" in inputs.order.spec else "user"
-    return refuse(
-        reasons.DUPLICATE,
-        f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest} {IS_OLDER} {actor}, project and role;"
-        " delete one of the two.",
-    )
+    message = f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest['name']} {IS_OLDER} {actor}, project and role."
+    if oldest.get("deletionTimestamp"):
+        message += " That order is being deleted."
+    else:
+        message += f" {_RENAMED_COPY}"
+    waiting = [order for order in duplicates if order["metadata"]["name"] != oldest["name"]]
+    if waiting and membership.first_in_line(waiting)["metadata"]["name"] == inputs.ref.name:
+        message += " Deleting only the older order does not remove the access, because this order then grants the role."
+    return refuse(reasons.DUPLICATE, message)
 
 
 def possible_sharers(inputs: StepInput, siblings: Sequence[Body]) -> set[str]:

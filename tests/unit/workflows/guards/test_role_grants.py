@@ -225,6 +225,25 @@ def test_orders_for_other_group_names_share_a_grant_only_with_the_same_id() -> N
     assert claim.made_grant(CHILDREN, seen(found(ASSIGNMENT, userID="", groupID=ID))) == GRANT._replace(to_group=True)
 
 
+def duplicate_message(*older: Body) -> str:
+    given = inputs(role="member", userRef={"name": "owner"})
+    own = sibling(given.ref.name)
+    own["metadata"]["creationTimestamp"] = "9999-01-01T00:00:00Z"
+    verdict = duplicates.check_duplicate(given, [own, *older])
+    assert verdict is not None
+    return verdict.message
+
+
+def test_duplicate_suggests_a_renamed_copy_unless_the_older_order_is_being_deleted() -> None:
+    assert "renamed copy" in duplicate_message(sibling("older"))
+    assert "delete this order" not in duplicate_message(sibling("older", is_deleted=True))
+
+
+def test_only_the_next_duplicate_reports_that_it_will_grant_the_role() -> None:
+    assert "then grants the role" in duplicate_message(sibling("older"))
+    assert "then grants the role" not in duplicate_message(sibling("older"), sibling("second"))
+
+
 def test_outdated_claim_is_released_and_a_foreign_assignment_gets_none() -> None:
     former = lease(GRANT._replace(role=OTHER_ID))
     assert deleted(decide(REQUEST, seen(ROLE, USER, PROJECT, former))) == [former.metadata.name]
