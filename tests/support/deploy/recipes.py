@@ -1,0 +1,31 @@
+"""Reads the recipes in docs/how-to/deployment-tools.md. A block's first line is a comment with its file name."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests import ROOT
+from tests.support.pages import blocks_under
+
+PAGE = ROOT / "docs" / "how-to" / "deployment-tools.md"
+
+
+def files(heading: str) -> dict[str, str]:
+    texts = [block.text for language in ("yaml", "terraform") for block in blocks_under(PAGE, heading, language)]
+    return {text.splitlines()[0].removeprefix("# "): text for text in texts}
+
+
+def kustomize_files() -> dict[str, str]:
+    """Returns the recipe's files, with the Deployment that it links to and a second overlay."""
+    recipe = files("Kustomize")
+    _, deployment = blocks_under(PAGE.with_name("consumers.md"), "Use the Secret in a Deployment", "yaml")
+    return recipe | {
+        "base/deployment.yaml": deployment.text.replace("shop-web", "kiln"),
+        "production/kustomization.yaml": recipe["staging/kustomization.yaml"].replace("staging", "production"),
+    }
+
+
+def save(folder: Path, texts: dict[str, str]) -> None:
+    for name, text in texts.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
