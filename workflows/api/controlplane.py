@@ -286,7 +286,7 @@ def plane_for(raw: Mapping[str, Any], namespace: str, cluster: str) -> ControlPl
     Parsing all entries would cost more than the rest of an admission.
     """
     spec = raw.get("spec") or {}
-    names = matching_entry_names(namespace, raw["metadata"]["namespace"])
+    names = matching_entry_names(namespace, raw["metadata"].get("namespace", ""))
     entries = [entry for entry in spec.get("namespaceAssignments") or () if entry["namespace"] in names]
     plane = ControlPlane.model_validate({**raw, "spec": {**without_consents(spec), "namespaceAssignments": entries}})
     entry = plane.assignment(namespace, cluster)
