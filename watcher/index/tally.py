@@ -17,7 +17,7 @@ Owner = OrderRef | tuple[str, str, str]
 
 
 class Total(NamedTuple):
-    """The number of objects, the sum of their digests, and their highest resource version."""
+    """The number of objects, the sum of their digests, and their highest resource version on the management cluster."""
 
     objects: int = 0
     digest: int = 0

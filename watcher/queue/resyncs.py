@@ -78,6 +78,7 @@ class PeriodicResyncs:
     async def _resync_in_turn(self, plane: Plane) -> None:
         """Resyncs the due orders of one ControlPlane, and returns when none is left."""
         due = self._due[plane]
+        has_warned = False
         while due:
             ref = next(iter(due))
             try:
@@ -85,6 +86,9 @@ class PeriodicResyncs:
                     await self._resync(ref)
             except NotAccepted as error:
                 if error.affects_all:
+                    if not has_warned:
+                        _log.warning("the periodic resyncs of ControlPlane %s/%s are delayed: %s", *plane, error)
+                        has_warned = True
                     await asyncio.sleep(_RETRY_SECONDS)
                     continue
                 _log.info("skipping the periodic resync of %s: %s", ref.workflow_id, error)

@@ -189,3 +189,15 @@ async def test_queued_tasks_are_counted(temporal_env: WorkflowEnvironment) -> No
         return await signaller.queued_tasks() >= 4
 
     await until(counted, seconds=30)
+
+
+async def test_resync_of_an_order_without_a_running_workflow_affects_no_other_order(
+    temporal_env: WorkflowEnvironment,
+) -> None:
+    signaller, closed = TemporalSignaller(temporal_env.client, QUEUE), fresh()
+    await signaller.send_signal(closed, PLANE)
+    await temporal_env.client.get_workflow_handle(closed.workflow_id).terminate()
+    for ref in (fresh(), closed):
+        with pytest.raises(NotAccepted, match="no running workflow") as rejected:
+            await signaller.send_resync(ref)
+        assert not rejected.value.affects_all

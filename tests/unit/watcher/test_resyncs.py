@@ -92,14 +92,16 @@ async def test_unready_orders_rotations_and_orders_with_a_rejected_password_are_
         assert set(await site.within(2 * PERIOD)) == {"keystoneproject", "rabbitmqvhost"}
 
 
+@pytest.mark.parametrize(("cluster", "version"), [("", "5"), ("edge-1", "9000000")])
 @clock.virtual
-async def test_next_order_of_a_control_plane_waits_for_the_result_of_an_inspection():
+async def test_next_order_of_a_control_plane_waits_for_the_result_of_an_inspection(cluster, version):
     site = Site()
     for number in range(50):
-        site.put(ready(order(f"p-{number}")))
+        body = ready(order(f"p-{number}", resourceVersion=version))
+        site.handler(kinds.KEYSTONE_PROJECT, cluster).on_event("MODIFIED", body)
     async with site.resyncing(10):
         (first,) = await site.within(10)
-        probe = child("domain-resync-probe", of=ref(first), resourceVersion="1000")
+        probe = child("domain-resync-probe", of=ref(first, cluster=cluster), resourceVersion="1000")
         site.handler(kinds.KORC_PROJECT).on_event("ADDED", probe)
         assert not await site.within(3)
         site.handler(kinds.KORC_PROJECT).on_event("DELETED", probe)
@@ -157,7 +159,7 @@ async def test_served_control_plane_is_probed_after_a_rejection_and_resumes_the_
 
 
 @clock.virtual
-async def test_resync_that_is_due_during_an_outage_of_temporal_is_sent_afterward():
+async def test_resync_that_is_due_during_an_outage_of_temporal_is_sent_afterward(caplog):
     site = Site()
     site.put(ready(order()))
     site.signaller.refusing = NotAccepted("down", affects_all=True)
@@ -165,6 +167,7 @@ async def test_resync_that_is_due_during_an_outage_of_temporal_is_sent_afterward
         assert not await site.within(PERIOD + 10)
         site.signaller.refusing = None
         assert (await site.within(11)).total() == 1
+    assert caplog.text.count("resyncs of ControlPlane openstack/cp are delayed: down") == 1
 
 
 @pytest.mark.parametrize(
