@@ -84,6 +84,7 @@ class OpenBaoError(Failure):
     """OpenBao rejected a request or was unreachable. The text quotes its message, never a token.
 
     status     HTTP status, or 0 without a response
+    reason     the type of the transport's exception if there was no response, otherwise empty
     sql        the database's error number if it rejected OpenBao's statement, otherwise 0
     untrusted  our client certificate and OpenBao's certificate have different authorities
     closed     OpenBao's database connection does not allow the roles of orders
@@ -95,6 +96,7 @@ class OpenBaoError(Failure):
         text: str,
         status: int = 0,
         *,
+        reason: str = "",
         sql: int = 0,
         untrusted: bool = False,
         closed: bool = False,
@@ -102,6 +104,7 @@ class OpenBaoError(Failure):
     ) -> None:
         super().__init__(text)
         self.status = status
+        self.reason = reason
         self.sql = sql
         self.untrusted = untrusted
         self.closed = closed

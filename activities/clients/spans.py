@@ -46,9 +46,12 @@ def _server_attributes(url: str) -> dict[str, str | int]:
 
 
 def _error_type(error: Exception) -> str:
-    """Returns the HTTP status of an error response, and otherwise the name of the exception."""
-    if isinstance(error, ClusterError | OpenBaoError) and error.status >= 300:
-        return str(error.status)
+    """Returns the HTTP status of an error response, the cause of a missing response, or the exception's name."""
+    if isinstance(error, ClusterError | OpenBaoError):
+        if error.status >= 300:
+            return str(error.status)
+        if error.reason:
+            return error.reason
     return type(error).__name__
 
 

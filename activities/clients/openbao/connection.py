@@ -143,7 +143,8 @@ class OpenBaoConnection:
                 text = f"OpenBao did not respond to {method} {path}: {_describe_cause(cause)}"
                 if _runs_statements(path) and isinstance(error, requests.ReadTimeout):
                     text = f"{database_errors.SILENT} {text}"
-                raise OpenBaoError(self._redacted(text), untrusted=_untrusted(cause)) from None
+                reason = type(cause).__name__
+                raise OpenBaoError(self._redacted(text), reason=reason, untrusted=_untrusted(cause)) from None
             span.set_attribute("http.response.status_code", status)
             answered(status)
             return self._result(method, path, status, data, absent=absent)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from unittest.mock import Mock
 
 import pytest
-from aiohttp import web
+import requests
+from aiohttp import ServerDisconnectedError, web
 from opentelemetry import trace
 from temporalio.testing import ActivityEnvironment
 
@@ -75,3 +77,24 @@ async def test_only_a_failure_of_openbao_is_an_error(told, tmp_path, status, tex
         spans = await spans_of_a_step(told, read_role)
     assert spans["GET database"].status.is_ok == is_ok
     assert spans["GET database"].attributes.get("error.type") == (None if is_ok else str(status))
+
+
+@pytest.mark.parametrize("error", [TimeoutError, ServerDisconnectedError])
+async def test_span_names_the_cause_of_an_api_servers_missing_response(told, monkeypatch, error):
+    async with scripted_apiserver.serving() as (_, cluster):
+        monkeypatch.setattr(cluster.connection, "_exchange", Mock(side_effect=error()))
+        spans = await spans_of_a_step(told, lambda: cluster.list(KEYSTONE_PROJECT))
+    assert spans["GET keystoneprojects"].attributes["error.type"] == error.__name__
+
+
+@pytest.mark.parametrize("error", [TimeoutError, ConnectionResetError])
+async def test_span_names_the_cause_of_openbaos_missing_response(told, monkeypatch, tmp_path, error):
+    async def read_role():
+        async with OpenBao(tmp_path / "token").session(server.bao, server.pair, time.monotonic() + 60) as session:
+            await session.read_role(NAME)
+
+    (tmp_path / "token").write_text("a.b.c")
+    monkeypatch.setattr(requests.Session, "send", Mock(side_effect=requests.ConnectionError(error())))
+    with scripted_openbao.serving(tmp_path) as server:
+        spans = await spans_of_a_step(told, read_role)
+    assert spans["POST auth"].attributes["error.type"] == error.__name__
