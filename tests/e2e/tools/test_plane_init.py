@@ -184,3 +184,9 @@ async def test_documented_commands_create_an_unrestricted_credential_of_a_user_t
     finally:
         for user in await api.users("c5c3-admin", "default"):
             await api.delete("users", user["id"])
+
+
+async def test_region_that_differs_from_the_identity_region_causes_a_warning(admin, clean, tmp_path):
+    printed = await init(admin, tmp_path, mine=admin.cloud(region_name="West", identity_region_name=keystone.REGION))
+    assert printed.out == clean
+    assert f"warning: tenants receive region '{keystone.REGION}' instead of 'West'" in printed.err

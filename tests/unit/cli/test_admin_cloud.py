@@ -109,6 +109,7 @@ def test_the_settings_of_the_identity_service_take_precedence(file):
     file.write_text(one(interface="public", identity_interface="admin", region_name="A", identity_region_name="B"))
     cloud = config.load(None)
     assert (cloud.interface, cloud.region, "interface" in cloud.assumed) == ("admin", "B", False)
+    assert cloud.service_region == "A"
 
 
 def test_the_ca_is_found_in_the_order_of_openstacksdk(file, tmp_path, monkeypatch):

@@ -37,11 +37,12 @@ class AdminCloud:
 
     auth_url  ends in /v3
     auth      the other fields of the login, by their names in clouds.yaml
-    region    empty if the settings name none
+    region    Keystone's region. Empty if the settings name none
     ca_file   a file or a folder. Empty if the public authorities are to be trusted
     source    where the settings were found, for people
     assumed   which of `interface`, `cacert`, `user_domain_id` and `project_domain_id` the cloud does not name
 
+    `service_region` is the region of the other services, which differs if `identity_region_name` is set.
     `overridden` has the OS_* variables that replace a part of the login in clouds.yaml.
     `from_secret` means that the settings were read from a Secret, so the OS_* variables have no effect.
     """
@@ -55,6 +56,7 @@ class AdminCloud:
     assumed: frozenset[str] = frozenset()
     overridden: tuple[str, ...] = ()
     from_secret: bool = False
+    service_region: str = ""
 
     @property
     def has_password(self) -> bool:
@@ -87,6 +89,7 @@ def load(name: str | None, interface: str | None = None) -> AdminCloud:
         ca_file=_checked(ca_file) if ca_file and auth_url.startswith("https:") else "",
         auth=_with_secret({**given, **domains}),
         region=cloud.get_region_name("identity") or "",
+        service_region=cloud.get_region_name() or "",
         interface=interface or "public",
         source=source,
         assumed=frozenset(assumed),

@@ -246,8 +246,10 @@ def _region(cloud: AdminCloud, token: AccessInfoV3) -> str:
         return cloud.region
     if not cloud.region and len(regions) == 1:
         return regions[0]
-    cause = f"the region {cloud.region!r} has no {where}" if cloud.region else "no region is configured"
-    raise NotDone(f"{cause}: set region_name or OS_REGION_NAME to one of {', '.join(regions)}")
+    choose = f"set region_name or OS_REGION_NAME to one of {', '.join(regions)}"
+    if not cloud.region:
+        raise NotDone(f"no region is configured: {choose}")
+    raise NotDone(f"the region {cloud.region!r} has no {where}: {choose}, or add the endpoint in that region")
 
 
 def _endpoints(token: AccessInfoV3, region: str) -> dict[str, str]:

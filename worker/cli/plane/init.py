@@ -125,6 +125,12 @@ def _warn_about_login(cloud: AdminCloud, admin: Admin, *, in_ldap: bool, chose_i
             " domain seems to be in LDAP, where Keystone rejects new users with 403. Log in to a project in an SQL"
             " domain"
         )
+    if cloud.service_region not in ("", admin.region):
+        complain(
+            f"warning: tenants receive region {admin.region!r} instead of {cloud.service_region!r}, because a"
+            " ControlPlane uses one region for Keystone and all other services. To use"
+            f" {cloud.service_region!r}, add an identity endpoint in that region and remove identity_region_name"
+        )
 
     public = admin.endpoints.get("public", "")
     hosts = {interface: urlsplit(url).netloc for interface, url in admin.endpoints.items()}
