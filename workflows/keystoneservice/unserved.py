@@ -72,8 +72,8 @@ def check_limits(assignments: Sequence[Child]) -> Verdict | None:
         return None
     message = (
         "spec.catalog.registeredLimits is not supported, and a service that enforces a missing limit rejects every"
-        " request. Remove the field, and register the limits with `openstack registered limit create`. The service and"
-        " its endpoints are in the catalog."
+        " request. Remove the field, and register the limits with `openstack registered limit create`. Deleting the"
+        " order does not delete those limits. The service and its endpoints are in the catalog."
     )
     return not_ready(reasons.CATALOG_READY, reasons.LIMITS_NOT_SERVED, message, REFRESH_SECONDS)
 
