@@ -8,6 +8,7 @@ from temporalio import activity
 
 from activities.step.context import StepContext
 from activities.step.functions import implements
+from workflows.api.kinds import LEASE
 from workflows.keystone.lookup import proof_kind
 from workflows.keystone.resync import decide
 from workflows.keystone.resync.declared import KEYSTONE
@@ -29,6 +30,8 @@ async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
         if state.id:
             reply = await projection.drive(partial(inquiry.reply, state))
         if not reply.linger:
+            if reply.findings and inquiry.inspection.claims:
+                await projection.list(ctx.plane.namespace, {LEASE})
             await projection.drive(partial(inquiry.final_writes, reply))
             if state.id:
                 state = decide.closed(state, reply, projection.seen.now)

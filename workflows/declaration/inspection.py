@@ -12,6 +12,11 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
 from workflows.api.child import Child
+from workflows.api.kinds import Kind
+from workflows.reconcile.decision import Write
+from workflows.reconcile.payloads import StepInput
+
+Claims = Callable[[StepInput], Mapping[Kind, Write]]
 
 
 @dataclass(frozen=True, eq=False)
@@ -41,7 +46,9 @@ class Inspection:
 
     condition_of  returns the condition type that reports a child's findings, given the child and the order's name
                   prefix. It returns "" for a child that is not inspected
+    claims        returns the writes that restore the order's lost claims, by the kind of their child
     """
 
     inspector: Inspector
     condition_of: Callable[[Child, str], str]
+    claims: Claims | None = None

@@ -18,14 +18,18 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
 from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
 from workflows.delivery.overlap import CREDENTIAL, VALUE
+from workflows.keystone.legacy import with_folded_claim
 from workflows.keystone.provision.adoption import is_interim
+from workflows.keystone.provision.probing import acquire_claim
 from workflows.keystone.teardown.users_login import LOGIN
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins.passwords import STEM
+from workflows.reconcile.decision import Write
 from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import StepInput
 
 # The suffixes of the children that are removed together. One that ends in `-` or `-v` stands for all that begin so.
 _WITH_SERVICE = ("service", "endpoint-", "region-ep-")
@@ -50,17 +54,19 @@ class FormerIdentity:
 class _Claimed:
     """What the order's claims show about a child whose name differs from the spec.
 
-    holds_present_name   True if the order has claimed a name that one of the block's children has now. The order
-                         has then made that child itself, for an earlier spec
-    kinds_named_in_spec  the kinds, such as User, for which the order has claimed the name in the spec. A child of
+    kinds_named_now      the kinds, such as User, for which the order has claimed the name that the child has now. The
+                         order has then made that child itself, for an earlier spec
+    kinds_named_in_spec  the kinds for which the order has claimed the name in the spec. A child of
                          such a kind was made for this spec, so another name is an edit by hand
     """
 
-    holds_present_name: bool
+    kinds_named_now: Collection[Kind]
     kinds_named_in_spec: Collection[Kind]
 
 
-_AS_IF_NEVER_EDITED = _Claimed(holds_present_name=True, kinds_named_in_spec=())
+_AS_IF_NEVER_EDITED = _Claimed(
+    kinds_named_now=(KORC_SERVICE, KORC_USER, KORC_PROJECT, KORC_DOMAIN), kinds_named_in_spec=()
+)
 """Stands in for the real claims, so that every child whose name differs from the spec counts as a former one."""
 
 
@@ -74,7 +80,7 @@ def former_identity(
     if block is None:
         return FormerIdentity()
     claimed = _Claimed(
-        holds_present_name=not claims.isdisjoint(_live_claims(order, block, seen)),
+        kinds_named_now=[kind for name, kind in _live_claims(order, block, seen).items() if name in claims],
         kinds_named_in_spec=_declared_and_claimed(order, block, claims),
     )
     return _former(order, block, claimed, seen)
@@ -102,6 +108,22 @@ def deciding_claims(order: ServiceOrder, block: Catalog | Account | None, seen: 
     else:
         declared = (manifests.user_claim(order, block), manifests.project_claim(order, block))
     return (*declared, *_live_claims(order, block, seen))
+
+
+def declared_claims(inputs: StepInput) -> dict[Kind, Write]:
+    """Returns the writes that claim the names in the order's spec, by the kind of their child."""
+    spec = KeystoneServiceSpec.model_validate(inputs.order.spec)
+    order = ServiceOrder(ref=inputs.ref, uid=inputs.order.uid, plane=inputs.admitted_plane)
+    namespace = order.plane.namespace
+    claims = {}
+    if spec.catalog is not None:
+        exact, folded = _service_claims(order, spec.catalog)
+        claims[KORC_SERVICE] = with_folded_claim(acquire_claim(namespace, exact, "service"), folded)
+    if spec.account is not None:
+        claims[KORC_USER] = acquire_claim(namespace, manifests.user_claim(order, spec.account), "user")
+        if spec.account.project.create:
+            claims[KORC_PROJECT] = acquire_claim(namespace, manifests.project_claim(order, spec.account), "project")
+    return claims
 
 
 def reported_ids(status: Mapping[str, Any]) -> dict[Kind, str]:
@@ -159,7 +181,7 @@ def _former_service(order: ServiceOrder, catalog: Catalog, claimed: _Claimed, se
     live = _identifying_fields(service)
     if live.get("type") == catalog.service_type and live.get("name") == catalog.effective_name(order.ref.name):
         return FormerIdentity()
-    if "name" in live and not claimed.holds_present_name:
+    if "name" in live and KORC_SERVICE not in claimed.kinds_named_now:
         return FormerIdentity()  # it was edited, or comes from CobaltCore
     if "name" not in live and KORC_SERVICE in claimed.kinds_named_in_spec:
         return FormerIdentity()  # it is about to get the declared name
@@ -179,7 +201,7 @@ def _former_account(order: ServiceOrder, account: Account, claimed: _Claimed, se
     # A child can be in another domain than the spec's because somebody has edited it, or because CobaltCore made it.
     # It must not be removed for that. Only the claims prove that the spec has changed, because each covers a name in
     # one domain: the order still holds one for an existing child, and none yet for the names in its spec.
-    spec_has_moved = claimed.holds_present_name and not claimed.kinds_named_in_spec
+    spec_has_moved = bool(claimed.kinds_named_now) and not claimed.kinds_named_in_spec
     if spec_has_moved:
         domain = _describe_former_domain(order, account, seen)
         if domain:
@@ -232,7 +254,7 @@ def _is_former(live: Child, wanted: Body, claimed: _Claimed) -> bool:
         return bool(live.status.id) and keystone_name_key(name_in_keystone) != wanted_key
     if not name:
         return True  # it still has a placeholder or no name, and the order has not claimed the name in the spec for it
-    return claimed.holds_present_name  # without that claim, the child was edited or comes from CobaltCore
+    return live.kind in claimed.kinds_named_now  # without that claim, the child was edited or comes from CobaltCore
 
 
 def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims: frozenset[str]) -> list[Kind]:
@@ -247,19 +269,19 @@ def _declared_and_claimed(order: ServiceOrder, block: Catalog | Account, claims:
     return kinds
 
 
-def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Seen) -> tuple[str, ...]:
-    """Returns the names of the claims on the names that the block's existing service, or user and project, have now."""
+def _live_claims(order: ServiceOrder, block: Catalog | Account, seen: Seen) -> dict[str, Kind]:
+    """Returns the claims on the names that the block's children have now, each with the kind of its child."""
     if isinstance(block, Account):
         domain = _live_domain(order, seen)
         children = _user_and_project(order, seen)
-        return tuple(claim_name(order.plane.key, child.kind.kind, domain, _name(child)) for child in children)
+        return {claim_name(order.plane.key, child.kind.kind, domain, _name(child)): child.kind for child in children}
 
     service = order.children.own(KORC_SERVICE, "service", seen)
     if service is None:
-        return ()
+        return {}
     live = _identifying_fields(service)
     as_it_is = block.model_copy(update={"service_type": str(live.get("type")), "service_name": str(live.get("name"))})
-    return _service_claims(order, as_it_is)
+    return dict.fromkeys(_service_claims(order, as_it_is), KORC_SERVICE)
 
 
 def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
-from workflows.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER, SECRET_STORE
+from workflows.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER, LEASE, SECRET_STORE
 from workflows.api.tenant_store import TENANT_STORE
 from workflows.keystone.findings import UNCHECKED
 from workflows.keystone.resync.record import FINDING
@@ -409,3 +409,35 @@ async def test_frozen_role_counts_unless_keystone_is_known_to_have_lost_it(story
     await story.turns(4, 1)
     assert story.reasons("role") == ("RoleNotAllowed",)
     assert ["NoRoleOnProject" in story.reasons(part) for part in ("user", "credential")] == [is_lost] * 2
+
+
+@pytest.mark.parametrize(
+    ("problem", "unclaimed"), [(None, ()), ("renamed", ("user",)), ("outage", ("user", "project"))]
+)
+@story_test
+async def test_resync_recreates_the_lost_leases_of_a_service_for_confirmed_names(story, problem, unclaimed):
+    async def leases():
+        found = await story.admin.list(LEASE, story.plane, labels=labels)
+        return {lease["metadata"]["name"]: lease["metadata"]["labels"] for lease in found["items"]}
+
+    await story.with_service()
+    labels = {"c5c3.io/keystoneservice-name": story.service.name}
+    before = await leases()
+    assert len(before) == 3
+    await story.admin.delete_all(LEASE, story.plane, labels, ())
+    story.changed = True
+    if problem == "renamed":
+        story.keystone.rows[story.only("User")].fields["name"] = "other"
+    elif problem == "outage":
+        await story.stores_fail()
+    await story.resync("service")
+    assert await leases() == {name: each for name, each in before.items() if each["c5c3.io/claims"] not in unclaimed}
+
+
+@story_test
+async def test_resync_of_a_service_that_has_its_leases_claims_nothing(story, caplog):
+    await story.with_service()
+    caplog.set_level("INFO")
+    caplog.clear()
+    await story.resync("service")
+    assert "identity claimed" not in caplog.text

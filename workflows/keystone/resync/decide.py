@@ -6,7 +6,7 @@ It is not repeated after Keystone has rejected the admin credential, because tha
 
 A condition is checked if the steps report it as True, or with a reason that leaves its resources in use, such as an
 outage of the secret store. Any other False condition keeps its reason, and its message adds the earlier findings. The
-steps ignore findings, so rotations and deliveries continue, and nothing is repaired.
+steps ignore findings, so rotations and deliveries continue, and nothing is repaired in Keystone.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from workflows.keystone.resync.rejection import describe_rejected_admin
 from workflows.reconcile import pace
 from workflows.reconcile.decision import Write
 from workflows.reconcile.inspecting import Inspecting, InspectionState
+from workflows.reconcile.naming import CLAIMS
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict
@@ -55,7 +56,7 @@ _NEXT_LOOK = timedelta(seconds=5)
 
 @dataclass(frozen=True)
 class FinalWrites:
-    """The writes that end an inspection. They record its findings, and then delete its probes."""
+    """The writes that end an inspection. They record its findings, restore lost claims, and delete its probes."""
 
     writes: tuple[Write, ...]
     linger: bool = False
@@ -108,8 +109,24 @@ class Inquiry:
         for child in self.subjects(seen):
             if child.metadata.uid in reply.findings:
                 writes += record.store_finding(child, reply.findings[child.metadata.uid])
+        writes += self._lost_claims(reply, seen)
         writes += probes.discard_all(probes.own_probes(self.children, seen), seen, failing=bool(reply.failure))
         return FinalWrites(tuple(writes))
+
+    def _lost_claims(self, reply: Reply, seen: Seen) -> list[Write]:
+        """Returns the writes that claim a name again, for each resource that has the declared name but no Lease."""
+        if self.inspection.claims is None:
+            return []
+        # Only a True condition shows that the children have the names in the spec.
+        as_declared = self._covered_by({verdict.type for verdict in self.request.verdicts if verdict.status}, seen)
+        unchanged = {uid for uid, finding in reply.findings.items() if finding is None}
+        confirmed = {child.kind for child in as_declared if child.metadata.uid in unchanged}
+        held = {lease.metadata.labels.get(CLAIMS) for lease in seen.of_kind(kinds.LEASE)}
+        return [
+            claim
+            for kind, claim in self.inspection.claims(self.request.inputs).items()
+            if kind in confirmed and kind.kind.lower() not in held and claim.name not in seen.claims
+        ]
 
     def verdicts(self, state: InspectionState, seen: Seen) -> tuple[Verdict, ...]:
         """Returns the verdicts of the steps, changed to report the findings and the state of the inspection."""

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
-from workflows.declaration.inspection import Inspection, Inspector
+from workflows.declaration.inspection import Claims, Inspection, Inspector
 from workflows.declaration.steps import ConditionType
 from workflows.keystone.characters import describe_unstorable
 from workflows.keystone.membership import KEEPS_PASSWORD
@@ -27,6 +27,7 @@ def in_keystone(
     *,
     catalog: ConditionType | None = None,
     serves: Callable[[Child, str], bool] = lambda _child, _prefix: True,
+    claims: Claims | None = None,
 ) -> Inspection:
     """Returns the `inspection` of a kind that reports manual changes in Keystone on `condition`.
 
@@ -41,4 +42,4 @@ def in_keystone(
             return catalog.type
         return condition.type
 
-    return Inspection(KEYSTONE, condition_of)
+    return Inspection(KEYSTONE, condition_of, claims)

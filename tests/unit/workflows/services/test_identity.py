@@ -200,3 +200,12 @@ def test_domain_renamed_in_keystone_replaces_nothing() -> None:
     live.put(body, *DONE, id_="domain-0", resource={"name": "corp-new"})
     assert replaced(live, named, frozenset()) == FormerIdentity()
     assert replaced(live, named, held(named)) == FormerIdentity()
+
+
+def test_claim_of_one_child_does_not_replace_another_child_that_was_edited() -> None:
+    live = there()
+    live.put(manifests.user(live.reg, account(create=True, userName="theirs"), 1, "1"), *DONE, id_="user-0")
+    assert replaced(live, USER, frozenset({manifests.project_claim(live.reg, USER)})) == FormerIdentity()
+    live = there()
+    live.put(manifests.project(live.reg, account(create=True, project="theirs")), *DONE, id_="project-0")
+    assert replaced(live, USER, frozenset({manifests.user_claim(live.reg, USER)})) == FormerIdentity()
