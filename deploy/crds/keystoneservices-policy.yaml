@@ -5,11 +5,16 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: keystoneservices.c5c3.io
 spec:
-  failurePolicy: Fail
+  # The expression cannot fail, because the CRD requires controlPlaneRef. The only error is a force-deleted namespace, in which the
+  # operator must still be able to remove its finalizer.
+  failurePolicy: Ignore
   # The defaults are written out because this block is atomic. Helm 4 would otherwise conflict with an earlier kubectl apply.
   matchConstraints:
     matchPolicy: Equivalent
-    namespaceSelector: {}
+    # This matches every namespace that exists. With an empty selector, the policy would reject updates in a force-deleted one.
+    namespaceSelector:
+      matchExpressions:
+        - {key: kubernetes.io/metadata.name, operator: Exists}
     objectSelector: {}
     resourceRules:
       - apiGroups: [c5c3.io]

@@ -23,6 +23,9 @@ CRDS = [
     "mariadbdatabases.c5c3.io",
     "users.openstack.k-orc.cloud",
     "databases.k8s.mariadb.com",
+    "controlplanes.c5c3.io",
+    "vhosts.rabbitmq.com",
+    "externalsecrets.external-secrets.io",
     "certificates.cert-manager.io",
 ]
 
@@ -51,16 +54,17 @@ async def test_served_namespace_and_crds_cannot_be_deleted_while_there_are_claim
         spec = {"holderIdentity": "KeystoneUser:books/owner"}
         return {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}
 
-    async def refusal(name: str, collection: str = "/api/v1/namespaces") -> str:
+    async def refusal(name: str, path: str = "/api/v1/namespaces/{}?dryRun=All") -> str:
         try:
-            await kube.call(api_stack, "management", "DELETE", f"{collection}/{name}?dryRun=All")
+            await kube.call(api_stack, "management", "DELETE", path.format(name))
         except ApiError as error:
             return str(error)
         return ""
 
-    async def protected() -> list[str]:
+    async def protected(*, as_collection: bool = False) -> list[str]:
         crds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-        return [name for name in CRDS if f"deleting the CRD {name} would" in await refusal(name, crds)]
+        path = crds + ("?dryRun=All&fieldSelector=metadata.name%3D{}" if as_collection else "/{}?dryRun=All")
+        return [name for name in CRDS if f"deleting the CRD {name} would" in await refusal(name, path)]
 
     assert policies(protectNamespaces=False) == []
     objects = [
@@ -72,7 +76,7 @@ async def test_served_namespace_and_crds_cannot_be_deleted_while_there_are_claim
         await until(lambda: refusal(served))
         assert "One of the remaining orders is KeystoneUser:books/owner" in await refusal(served)
         assert [await refusal(empty), await refusal(unserved)] == ["", ""]
-        assert await protected() == CRDS[:2]
+        assert await protected(as_collection=True) == await protected() == [*CRDS[:2], *CRDS[3:-1]]
 
         await kube.call(api_stack, "management", "DELETE", f"/apis/coordination.k8s.io/v1/namespaces/{served}/leases")
 
@@ -84,7 +88,7 @@ async def test_served_namespace_and_crds_cannot_be_deleted_while_there_are_claim
 
         await kube.apply(api_stack, "management", [lease(served, "schema", {"c5c3.io/mariadbdatabase-name": "db"})])
         await until(protected)
-        assert (await protected(), await refusal(served)) == ([CRDS[0], CRDS[2]], "")
+        assert (await protected(), await refusal(served)) == ([CRDS[0], *CRDS[2:-1]], "")
     finally:
         for one in policies():  # as `helm uninstall` does
             if "helm.sh/resource-policy" not in one["metadata"].get("annotations", {}):

@@ -8,12 +8,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from activities.clients.kube.cluster import Object
 from deploy.local.parts.crds import load
 from tests.support.admission.corpus import Case, all_cases
 from tests.support.admission.definitions import DEPLOY, definitions
-from workflows.api.kinds import DATABASE, KORC_GROUP
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.registry import REGISTRY
 
 DEFINITIONS = {d["metadata"]["name"]: d for d in definitions()}
@@ -159,9 +160,26 @@ def test_no_manifest_contains_a_local_path() -> None:
         assert not re.search(r"/(work|root|home|tmp)/", file.read_text()), file
 
 
-def test_crds_of_all_orders_and_of_their_korc_children_are_protected_from_deletion() -> None:
+def test_crds_of_all_orders_and_of_their_children_are_protected_from_deletion() -> None:
     policy, *_ = load(DEPLOY / "chart" / "files" / "plane-namespaces.yaml")
-    _, rule = policy["spec"]["matchConstraints"]["resourceRules"]
-    children = {each.resource for kind in REGISTRY for each in kind.children if each.resource.group == KORC_GROUP}
-    kinds = {*REGISTRY.resources.values(), *children, DATABASE}
-    assert set(rule["resourceNames"]) == {f"{kind.plural}.{kind.group}" for kind in kinds}
+    (condition,) = policy["spec"]["matchConditions"]
+    children = {each.resource for kind in REGISTRY for each in kind.children if each.resource.group}
+    kinds = {*REGISTRY.resources.values(), *children, CONTROL_PLANE}
+    names = yaml.safe_load(condition["expression"].partition(" in ")[2])
+    assert set(names) == {f"{kind.plural}.{kind.group}" for kind in kinds}
+    assert "resourceNames" not in str(policy), "they do not match the deletion of a collection"
+
+
+def test_hook_warning_covers_every_kind_that_has_a_teardown_and_never_denies() -> None:
+    policy, binding = load(DEPLOY / "crds" / "hooks-policy.yaml")
+    (rule,) = policy["spec"]["matchConstraints"]["resourceRules"]
+    assert set(rule["resources"]) == {kind.resource.plural for kind in REGISTRY if kind.removal}
+    assert binding["spec"]["validationActions"] == ["Warn"]
+
+
+def test_no_policy_rejects_updates_in_a_force_deleted_namespace() -> None:
+    """An API server ignores a missing namespace only if it first reads the namespace for a selector."""
+    for file in DEPLOY.glob("crds/*-policy.yaml"):
+        policy, _ = load(file)
+        assert policy["spec"]["failurePolicy"] == "Ignore", file
+        assert policy["spec"]["matchConstraints"]["namespaceSelector"], file
