@@ -80,6 +80,13 @@ class NotServed(ClusterError):
     """The API server answered 404 because the kind's CRD is missing. This does not prove that the object is absent."""
 
 
+class NamespaceGone(ClusterError):
+    """A target cluster denied a request in a namespace, and then answered 404 for the namespace itself."""
+
+    def __init__(self, context: str, namespace: str) -> None:
+        super().__init__(context, 404, "NotFound", f"namespace {namespace} does not exist")
+
+
 class OpenBaoError(Failure):
     """OpenBao rejected a request or was unreachable. The text quotes its message, never a token.
 

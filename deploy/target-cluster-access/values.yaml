@@ -1,7 +1,7 @@
 # Default values for target-cluster-access. values.schema.json rejects unknown keys.
 
 # The namespaces in which orders are reconciled. List those that your ControlPlanes assign on this cluster. They must
-# already exist.
+# exist, so remove a deleted namespace before the next upgrade. A prefix such as `pr-*` requires `everyNamespace`.
 assignedNamespaces: []
 
 # The namespaces on this cluster in which a ControlPlane's Keystone and its MariaDB run. The operator creates the

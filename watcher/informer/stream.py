@@ -4,6 +4,8 @@ A closed watch resumes at the last received version, after a backoff unless it w
 without a version. The stream lists again if the version is too old (410, on the request or as an event), and when a
 watch has received nothing for `Pace.silence` seconds. An API server sends no bookmarks for a kind that has not changed
 since its start, so only a list distinguishes a quiet watch from a dead one.
+
+A deleted namespace on a target cluster cannot be watched. It counts as empty, and is polled in case it is recreated.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from activities.clients.errors import ClusterError, NotServed, Overloaded
+from activities.clients.errors import ClusterError, NamespaceGone, NotServed, Overloaded
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.connection import SILENT
 from watcher import metrics
@@ -135,6 +137,10 @@ class Stream:
             except NotServed as error:
                 unserved = True
                 self._handle_unserved(error)
+            except NamespaceGone:
+                self._handle_namespace_gone()
+                await asyncio.sleep(self._pace.longest_pause * random.uniform(0.9, 1.1))
+                continue
             except Overloaded as error:
                 self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
                 await asyncio.sleep(error.seconds)
@@ -224,6 +230,16 @@ class Stream:
         self.answered.set()
         sentence = f"{self}: the CRD is not installed; retrying every minute ({error})"
         self._log_trouble(sentence, "unserved", level)
+
+    def _handle_namespace_gone(self) -> None:
+        """Passes an empty list to the listener. The stream stays fresh, because the cluster has responded."""
+        self._version = ""
+        self.served = True
+        self.answered.set()
+        self.listener.listed([])
+        self.fresh_at = time.monotonic()
+        sentence = f"{self}: the namespace does not exist; you can remove it from the cluster's registration Secret"
+        self._log_trouble(sentence, "gone", logging.INFO)
 
     def _sentence(self, error: ClusterError) -> str:
         if error.status == 403:

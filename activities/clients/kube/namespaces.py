@@ -22,7 +22,8 @@ async def read(cluster: Cluster, name: str) -> Object | None:
 async def is_gone(cluster: Cluster, name: str) -> bool:
     """True if the namespace does not exist. False if reading it is forbidden.
 
-    Objects outlive a force-deleted namespace. They can still be read and deleted, but every update fails with 404.
+    Objects outlive a force-deleted namespace. They can still be read and deleted, but older versions of
+    Kubernetes reject every update with 404.
     """
     try:
         return await cluster.get(NAMESPACE, None, name) is None

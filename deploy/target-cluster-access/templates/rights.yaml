@@ -1,4 +1,9 @@
 {{- /* The roles of deploy/rbac/target.yaml. Its cluster-wide bindings become bindings in the listed namespaces. */}}
+{{- range .Values.assignedNamespaces }}
+{{- if hasSuffix "*" . }}
+{{- fail (printf "assignedNamespaces cannot contain the prefix %q, because Kubernetes grants permissions only in named namespaces or in all of them. To use a prefix on this cluster, set everyNamespace to true, and leave assignedNamespaces and keystoneNamespaces empty. The management cluster can then read and write every Secret on this cluster." .) }}
+{{- end }}
+{{- end }}
 {{- $named := include "access.namespaces" . }}
 {{- if eq .Values.everyNamespace (not (empty $named)) }}
 {{- fail "Set assignedNamespaces to the namespaces in which orders are reconciled, or set everyNamespace to true. everyNamespace cannot be combined with assignedNamespaces or keystoneNamespaces." }}

@@ -85,18 +85,22 @@ async def test_namespace_that_is_force_deleted_during_a_keystone_outage_loses_al
             await until(order.live, lambda live: live is None or "deletionTimestamp" in live["metadata"])
         await force_delete(admin, BOOKS)
         assert await kube.get(real_stack.stack, "management", "namespaces", None, BOOKS) is None
+        # Newer versions of Kubernetes allow updates in a missing namespace. No policy matches a status update.
+        patch = f"kubectl -n books patch keystoneservice/{service.name} --subresource=status --type=merge -p {{}}"
+        allows_updates = "NotFound" not in await admin.run(f"{patch} --dry-run=server || true")
 
     async with working_throughout(other_tenant):
         await until(partial(accepted, credentials), lambda working: not working)
         for read in (real_stack.keystone.users, real_stack.keystone.projects):
             await until(partial(read, name=name), lambda rows: not rows)
 
-        doctor = await run(real_stack.stack, "doctor", "-o", "json", "--stuck-after", "1")
-        finding = found(doctor, "namespace books was force-deleted")
-        assert [each for each in doctor.json["checks"] if each["state"] == "fail"] == [finding]
-        (finish,) = commands_under(PAGE, "If the namespace was force-deleted")
-        assert " ".join(finish.split()) in finding["remedy"]
-        await admin.run(finish)
+        if not allows_updates:
+            doctor = await run(real_stack.stack, "doctor", "-o", "json", "--stuck-after", "1")
+            finding = found(doctor, "namespace books was force-deleted")
+            assert [each for each in doctor.json["checks"] if each["state"] == "fail"] == [finding]
+            (finish,) = commands_under(PAGE, "If the namespace was force-deleted")
+            assert " ".join(finish.split()) in finding["remedy"]
+            await admin.run(finish)
         await check_removal(real_stack, orders, credentials)
 
 
@@ -235,7 +239,7 @@ async def test_runbook_releases_a_database_without_openbao_and_locks_only_its_us
     await asyncio.to_thread(database.estate.bao.delete, f"database/mariadb/roles/{database.role}")
 
 
-async def test_namespace_on_a_target_cluster_terminates_with_a_temporary_binding(
+async def test_target_namespace_without_the_operators_rolebinding_terminates_with_a_temporary_binding(
     real_stack, helm, other_tenant, tmp_path
 ):
     (bind,) = commands_under(PAGE, "On a target cluster")
@@ -244,10 +248,38 @@ async def test_namespace_on_a_target_cluster_terminates_with_a_temporary_binding
         orders = Tenant(real_stack, unique("edge"), ASSIGNED, "target").orders
         credentials = await credentials_when_ready(orders)
         began = time.time()
+        await target.run(f"kubectl -n {ASSIGNED} delete rolebinding c5c3-operator")
         await target.run(f"kubectl delete namespace {ASSIGNED} --wait=false")
         await until(lambda: target.run(f"kubectl -n {ASSIGNED} get rolebindings -o name"), lambda names: not names)
         await until(orders[0].live, lambda live: "deletionTimestamp" in live["metadata"])
         assert await accepted(credentials)
         await target.run(bind.replace("books", ASSIGNED), seconds=900)
-        real_stack.provoke(began, time.time())  # the operator's RoleBinding is deleted with the namespace
+        real_stack.provoke(began, time.time())  # the operator had no RoleBinding
         await check_removal(real_stack, orders, credentials)
+
+
+async def test_policy_that_denies_updates_is_named_and_the_deletion_continues_without_it(real_stack, admin):
+    listing, _ = commands_under(PAGE, "Namespace stuck in Terminating")
+    user = (await new_team(real_stack, admin))["KeystoneUser"]
+    password = await user.delivered()
+    rule = {"apiGroups": ["c5c3.io"], "apiVersions": ["*"], "resources": ["*"], "operations": ["UPDATE"]}
+    specs = {
+        "ValidatingAdmissionPolicy": {
+            "matchConstraints": {"resourceRules": [rule]},
+            "validations": [{"expression": "request.namespace != 'books'"}],
+        },
+        "ValidatingAdmissionPolicyBinding": {"policyName": "change-freeze", "validationActions": ["Deny"]},
+    }
+    head = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": "change-freeze"}}
+    policy = yaml.safe_dump_all({**head, "kind": kind, "spec": spec} for kind, spec in specs.items())
+    await admin.run("kubectl apply -f -", policy)
+    try:
+        edit = "kubectl -n books label ksuser/books-owner a=b --dry-run=server || true"
+        await until(partial(admin.run, edit), lambda output: "denied request" in output)
+        await admin.run("kubectl delete namespace books --wait=false")
+        await until(partial(admin.run, listing), lambda output: "change-freeze" in output, 60)
+        assert await user.logs_in(password)
+    finally:
+        await admin.run("kubectl delete -f -", policy)
+    await admin.run("kubectl wait --for=delete namespace/books --timeout=3m", seconds=200)
+    assert await user.logs_in(password) is None

@@ -87,6 +87,9 @@ class ScriptedApiServer:
 
     async def route(self, request: web.Request) -> web.StreamResponse:
         parts = request.path.strip("/").split("/")
+        if parts[:-1] == ["api", "v1", "namespaces"]:
+            namespaces = self.of("namespaces")
+            return namespaces.always() if namespaces.always else namespaces.named(parts[-1])
         at = next(n for n, part in enumerate(parts) if part in _PLURALS)
         server, name = self.of(parts[at]), "/".join(parts[at + 1 :])
         if request.method == "PATCH":

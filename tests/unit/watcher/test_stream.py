@@ -331,3 +331,25 @@ async def test_secrets_come_as_metadata_only(rig: Rig) -> None:
     accepts = {what: accept for what, _, accept in server.requests}
     assert accepts["list"].startswith("application/json;as=PartialObjectMetadataList")
     assert accepts["watch"].startswith("application/json;as=PartialObjectMetadata;")
+
+
+@pytest.mark.parametrize("was_watched", [True, False])
+@clock.virtual
+async def test_deleted_namespace_of_a_target_is_empty_until_it_is_recreated(rig: Rig, caplog, was_watched) -> None:
+    rig.target = client(rig.server.url, "edge-1")
+    rig.server.objects = [order()]
+    stream = Stream(rig.target, KEYSTONE_PROJECT, rig.ledger, namespace="team-a", pace=QUICK)
+    rig.run(stream)
+    if was_watched:
+        await until(lambda: rig.server.versions)
+    rig.server.always = lambda: refusal(403, "Forbidden")
+    rig.server.cut()
+    await asyncio.sleep(5)
+    assert (rig.ledger.lists[-1], stream.served, stream.answered.is_set()) == ([], True, True)
+    assert stream.age < 1
+    assert [record for record in caplog.records if record.levelno >= logging.WARNING] == []
+
+    rig.server.of("namespaces").objects = [{"metadata": {"name": "team-a"}}]
+    await until(lambda: "permission denied" in stream.trouble)
+    rig.server.always = None
+    await until(lambda: rig.ledger.lists[-1] == ["reporting"])

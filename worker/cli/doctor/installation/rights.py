@@ -169,10 +169,28 @@ async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], k
         remedy = (
             "add the namespace to assignedNamespaces in your values (for a Keystone, to keystoneNamespaces),"
             f" and upgrade the chart target-cluster-access on {cluster.name}. Without Helm, bind the roles of"
-            f" {FILES / manifest} in that namespace"
+            f" {FILES / manifest} in that namespace. A recreated namespace also needs that upgrade. If the namespace"
+            f" was deleted, remove it from the registration Secret {cluster.name} instead"
         )
     rights = needed_on_target(served, keystones)
-    return await granted(area, cluster, rights, None, f"the kubeconfig for {cluster.name}", manifest, remedy)
+    results = await granted(area, cluster, rights, None, f"the kubeconfig for {cluster.name}", manifest, remedy)
+    if served and served[0] and all(result.state is CheckState.OK for result in results):
+        results += await _namespace_deletion(area, cluster, served[0])
+    return results
+
+
+async def _namespace_deletion(area: str, cluster: Cluster, namespace: str) -> list[Check]:
+    """Warns if the target cluster's chart is too old to keep the operator's RoleBinding in a terminating namespace.
+
+    The operator cannot read admission policies, so this checks the cluster-wide permission that is installed with them.
+    """
+    attributes = {**Right("", "namespaces", "get").attributes, "name": namespace}
+    answer = await cluster.create(_SELF, {"metadata": {}, "spec": {"resourceAttributes": attributes}})
+    if answer["status"].get("allowed"):
+        return []
+    text = f"deleting a namespace on {cluster.name} removes the operator's access before its orders are torn down"
+    remedy = f"upgrade the chart target-cluster-access on {cluster.name}. Until then, delete the orders first"
+    return [warn(area, text, remedy)]
 
 
 async def granted(

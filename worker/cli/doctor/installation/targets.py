@@ -11,13 +11,15 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from activities.clients.errors import ClusterError
+from activities.clients.kube import namespaces
+from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from worker.cli import orders
 from worker.cli.doctor import versions
-from worker.cli.doctor.check import Check, fail, guarded, ok
+from worker.cli.doctor.check import Check, fail, guarded, ok, warn
 from worker.cli.doctor.installation import management, rights
 from worker.cli.orders import Listed
-from worker.cli.reads import planes_of
+from worker.cli.reads import in_batches, planes_of
 from worker.runtime.installation import Installation
 from workflows.api.controlplane import ControlPlane
 from workflows.declaration.kind import Registry
@@ -90,7 +92,11 @@ async def _check_cluster(
         text = f"{name} responds to this command, but the operator cannot watch it, so its orders are not reconciled"
         remedy = f"check that the operator can reach its API server. {_NETWORK_POLICY}. The watcher's log has the error"
         checks.append(fail(AREA, text, remedy))
-    checks += await management.served(AREA, cluster, registry.definitions(on_target=True), served[0] or "default")
+    gone = await _gone(cluster, served)
+    checks += [_report_gone(name, namespace) for namespace in gone]
+    live = [namespace for namespace in served if namespace not in gone]
+    if live:
+        checks += await management.served(AREA, cluster, registry.definitions(on_target=True), live[0] or "default")
     keystones = {plane.keystone_namespace: plane.key for plane in planes if plane.keystone_cluster == name}
     checks += [
         fail(
@@ -101,4 +107,22 @@ async def _check_cluster(
         for namespace, plane in keystones.items()
         if None not in served and namespace not in served
     ]
-    return [*checks, *await rights.on_target(AREA, cluster, served, list(keystones))]
+    if live or keystones:
+        checks += await rights.on_target(AREA, cluster, live, list(keystones))
+    return checks
+
+
+async def _gone(cluster: Cluster, served: Sequence[str | None]) -> list[str]:
+    """Returns the registered namespaces that do not exist."""
+    names = [name for name in served if name]
+    answers = await in_batches(namespaces.is_gone(cluster, name) for name in names)
+    return [name for name, is_gone in zip(names, answers, strict=True) if is_gone]
+
+
+def _report_gone(cluster: str, namespace: str) -> Check:
+    remedy = (
+        f"remove {namespace} from the registration Secret {cluster}. Then remove it from the values of the chart"
+        " target-cluster-access, because the next `helm upgrade` fails otherwise. See"
+        ' "Remove a namespace" in docs/how-to/target-clusters.md'
+    )
+    return warn(AREA, f"{cluster} is registered for namespace {namespace}, which does not exist", remedy)

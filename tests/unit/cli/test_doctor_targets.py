@@ -1,0 +1,83 @@
+"""The doctor's checks of a target cluster that is registered for single namespaces."""
+
+from __future__ import annotations
+
+import base64
+
+import pytest
+
+from activities.clients.errors import ClusterError
+from tests.support.fakes.apiserver import FakeApiServer
+from worker.cli.doctor.check import CheckState
+from worker.cli.doctor.installation import targets
+from workflows.registry import REGISTRY
+
+
+class Target(FakeApiServer):
+    """A cluster that has only the namespace `live`. An older chart grants nothing outside that namespace."""
+
+    def __init__(self, is_older):
+        super().__init__("edge-1")
+        self.is_older = is_older
+
+    async def server_version(self):
+        return "v1.34.1"
+
+    async def schemas(self, _kind):
+        return {}
+
+    async def get(self, _kind, _namespace, name):
+        if name == "live":
+            return {"metadata": {"name": name}}
+        if self.is_older:
+            raise ClusterError("reading Namespace", 403, "Forbidden", "")
+        return None
+
+    async def create(self, _kind, body):
+        asked = body.get("spec", {}).get("resourceAttributes", {})
+        allowed = asked.get("namespace") == "live" or ("name" in asked and not self.is_older)
+        return {"status": {"allowed": allowed, "userInfo": {"username": "operator"}}}
+
+
+class Registered:
+    """The clients of an installation with one target cluster."""
+
+    def __init__(self, target, namespaces):
+        self.management = FakeApiServer()
+        self.target = target
+        self.namespaces = namespaces
+
+    async def registered(self):
+        return [self.target.name]
+
+    async def get(self, _name):
+        return self.target
+
+    async def registration(self, _name):
+        return {"data": {"namespaces": base64.b64encode(self.namespaces.encode()).decode()}}
+
+
+async def problems(namespaces, *, is_older=False):
+    checks = await targets.checks(Registered(Target(is_older), namespaces), REGISTRY, None)
+    return [check for check in checks if check.state in (CheckState.WARN, CheckState.FAIL)]
+
+
+@pytest.mark.parametrize("namespaces", ["deleted", "deleted,live"])
+async def test_deleted_namespace_is_one_warning(namespaces):
+    (check,) = await problems(namespaces)
+    assert check.state is CheckState.WARN
+    assert "remove deleted from the registration Secret edge-1" in check.remedy
+    assert "helm upgrade" in check.remedy
+
+
+async def test_namespace_that_cannot_be_read_is_a_failure():
+    checks = await problems("deleted,live", is_older=True)
+    assert {check.state for check in checks} == {CheckState.FAIL}
+    assert "If the namespace was deleted" in checks[0].remedy
+
+
+async def test_only_an_older_chart_gets_a_warning_about_deleting_namespaces():
+    assert await problems("live") == []
+    (check,) = await problems("live", is_older=True)
+    assert check.state is CheckState.WARN
+    assert "upgrade the chart" in check.remedy
