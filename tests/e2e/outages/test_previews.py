@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
+from deploy.local import kube
 from deploy.local.parts import openbao
 from tests import ROOT
 from tests.support.command_line import run
 from tests.support.pages import blocks_under
-from tests.support.stack.bystander import accepted, working_throughout
+from tests.support.stack.bystander import accepted, credentials_when_ready, tenant_orders, working_throughout
 from tests.support.stack.databases import Database, Estate
-from tests.support.stack.kinds import delivered_to
+from tests.support.stack.kinds import delivered_to, keystone_ids
 from tests.support.stack.people import editor
 from tests.support.stack.previews import namespaces, restoring_assignments
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import CP
+from tests.support.stack.stage import CP, unique, until
 from tests.support.stack.tenants import Tenant
+from tests.support.upgrades.installing import PREVIOUS, installed
+from tests.support.upgrades.proof import patch
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -70,3 +75,42 @@ async def test_similar_names_stay_frozen_and_an_exact_entry_overrides_the_prefix
         assert "any other namespace that matches pr-*" in await admin.run("c5c3-orders revoke pr-18 --yes")
         assert not await team.credential.logs_in(delivered)
         await admin.run("c5c3-orders revoke pr-18 --undo --yes")
+
+
+async def test_rollback_with_a_prefix_and_secret_labels_in_use_deletes_nothing(real_stack, admin, tmp_path_factory):
+    metadata = {"spec": {"secret": {"labels": {"tier": "preview"}, "annotations": {"example.com/team": "web"}}}}
+    preview, named = (tenant_orders(real_stack, unique("kept"), namespace) for namespace in ("pr-19", "pr-20"))
+    await admin.run("c5c3-orders plane assign openstack/cp 'pr-*' pr-20=member --catalog-entries")
+
+    async def secret_of(order):
+        return await kube.get(real_stack.stack, "management", "secrets", order.namespace, f"{order.name}-credentials")
+
+    async def add_metadata():
+        for order, _ in delivered:
+            await patch(order, metadata)
+        for order, _ in delivered:
+            await until(partial(secret_of, order), lambda live: "tier" in live["metadata"]["labels"])
+
+    async def state():
+        uids = [(await secret_of(order))["metadata"]["uid"] for order, _ in delivered]
+        return await keystone_ids(real_stack), uids, await accepted(delivered)
+
+    async with namespaces(real_stack, "pr-19", "pr-20"):
+        delivered = await credentials_when_ready([*preview, *named])
+        await add_metadata()
+        before = await state()
+        assert len(before[-1]) == len(delivered)
+
+        async with installed(real_stack, PREVIOUS, tmp_path_factory.mktemp("previous")):
+            for order in preview:
+                await until(order.status, lambda status: "NamespaceNotAssigned" in str(status), 120)
+            for order in named:
+                assert (await order.resync())["ready"]
+            assert await state() == before
+            rejected = await run(real_stack.stack, "plane", "assign", "openstack/cp", "qa-*")
+            assert "the installed ControlPlane CRD rejects the prefix" in rejected.err
+
+        for order in preview:
+            await order.is_ready(120)
+        await add_metadata()
+        assert await state() == before
