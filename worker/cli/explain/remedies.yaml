@@ -259,6 +259,8 @@
           who: platform
           help: >-
             Run `c5c3-orders doctor` to check for a missing RBAC rule or CRD. A failed request is retried automatically.
+            If an admission policy denies an object in the ControlPlane's namespace, exempt that namespace. If it
+            requires a label on the order's Secret, the tenant can set `spec.secret.labels`.
             If the message names an object that this order did not create, ask the tenant to use a different order name.
             Do not delete that object, because that would also delete the resource that it manages.
         ReferencedByRoleAssignments: *referenced-by-role-assignments
@@ -335,8 +337,10 @@
             references.
           who: tenant
           help: >-
-            Delete one of the two orders. The message names the other order if it is in your namespace. Otherwise, the
-            role is already granted, and this order takes it over once the other order is deleted.
+            The message names the other order if it is in your namespace. If one is a renamed copy, such as a Kustomize
+            overlay, recreate it and any copied application credential with corrected references. If this order is
+            redundant, delete it. Deleting only the other order does not remove the access, because a remaining
+            duplicate grants the role again.
           in_message: true
         RoleAssignmentCollision:
           meaning: The group already has the role on the existing project, but the role was not granted by an order.
@@ -548,7 +552,8 @@
           who: tenant
           help: >-
             Remove `spec.catalog.registeredLimits`. If your service enforces limits, ask a Keystone administrator to
-            register them with `openstack registered limit create`.
+            register them with `openstack registered limit create`. Deleting the order does not delete these limits, so
+            ask the administrator to delete them first.
           in_message: true
         CatalogFailed: &catalog-failed
           meaning: >-
